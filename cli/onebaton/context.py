@@ -24,6 +24,7 @@ from onebaton.federation.ports import FederatedNodes, FederationApi
 from onebaton.federation.role import Role
 from onebaton.federation.slave import Slave
 from onebaton.image.catalogue import Catalogue
+from onebaton.jobs.adapter import SshJobs
 from onebaton.localfiles.adapter import SshDisks
 from onebaton.localfiles.mover import Mover, owners_note
 from onebaton.localfiles.ports import Disks
@@ -43,6 +44,7 @@ from onebaton.node.cutover.auto_restart import SshAutoRestart
 from onebaton.node.cutover.copies import SshCopies
 from onebaton.node.cutover.databases import SshDatabases
 from onebaton.node.cutover.dumps import SshDumps
+from onebaton.node.cutover.isolation import NodeIsolation
 from onebaton.node.cutover.new_nodes import NewNodes
 from onebaton.node.cutover.repair import Repairer
 from onebaton.node.cutover.single import SshSingleFrontEnd
@@ -451,6 +453,10 @@ class Context(contextlib.ExitStack):
         return Migrations(self._new_nodes)
 
     @cached_property
+    def isolation(self) -> NodeIsolation:
+        return NodeIsolation(self.ssh, self.config, self.reporter, self.clock)
+
+    @cached_property
     def repairer(self) -> Repairer:
         def execute(statement: str) -> None:
             self.open_api(60.0).request(self.vip_endpoint, "system.sql", statement, False)
@@ -567,6 +573,10 @@ class Context(contextlib.ExitStack):
         return list_edited_paths(inventory, self.config)
 
     # The operator's own systems
+
+    @cached_property
+    def jobs(self) -> SshJobs:
+        return SshJobs(self.ssh, self.config, self.reporter, self.clock)
 
     def run_hook(
         self, command: Sequence[str], variables: Mapping[str, str], timeout_s: float, what: str

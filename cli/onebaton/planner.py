@@ -61,6 +61,8 @@ class PlanView:
     steps: tuple[PlanRow, ...]
     warnings: tuple[str, ...] = ()
     carried: tuple[str, ...] = ()
+    #: What happens to the cron jobs and timers.
+    jobs: tuple[str, ...] = ()
     #: The host of each new node by its name, on a platform that chooses hosts.
     hosts: Mapping[str, str] = field(default_factory=dict)
     #: An estimate for the front-ends' steps; ``None`` without a rehearsal.

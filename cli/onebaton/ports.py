@@ -105,6 +105,9 @@ class Platform(Protocol):
     def recorded(self) -> StateIdentity | None:
         """The version of Terraform's state; ``None`` before the first node."""
 
+    def isolate_new_nodes(self, archive: bytes) -> None:
+        """From now on, new containers get no volumes, and have these files when they first boot."""
+
     def guard_removals(self, guard: Callable[[Sequence[Node]], None]) -> None:
         """Before it destroys or replaces nodes, :meth:`apply` calls ``guard``, which may refuse."""
 
@@ -449,13 +452,7 @@ class FrontEndConfiguration(Protocol):
         :raises RefusedError: if they cannot be read or stored, and their loss is not accepted.
         """
 
-    def apply_inventory(
-        self,
-        sources: Sequence[SshTarget],
-        targets: Sequence[SshTarget],
-        *,
-        is_rehearsal: bool = False,
-    ) -> None:
+    def apply_inventory(self, sources: Sequence[SshTarget], targets: Sequence[SshTarget]) -> None:
         """Install the declared items, and each carried file from the first source that has it.
 
         Then start the baked services that are not known to be harmless, except in a rehearsal.

@@ -119,7 +119,9 @@ def test_what_the_migrator_would_drop_is_found_and_the_zone_does_not_notice(docu
     assert database(lab, node, "SELECT version FROM opennebula.local_db_versioning") == "6.10.0"
     unit = lab.sh(node, "systemctl show opennebula -p ActiveState -p UnitFileState --value")
     assert unit.split() == ["inactive", "masked"]
-    assert lab.sh(node, "nft list ruleset").strip() == ""
+    assert lab.sh(node, "nft list tables").strip() == "table inet onebaton_isolation"
+    at_boot = "systemctl show --value -p ExecMainExitTimestampMonotonic onebaton-isolation"
+    assert int(lab.sh(node, at_boot)) > 0
 
     # Another image's rehearsal needs the place of the node that was kept.
     same = run(lab.command("rehearse", "--version", NEW))

@@ -90,6 +90,9 @@ class FakePlatform:
     def recorded(self) -> StateIdentity | None:
         return StateIdentity("fake", self.written) if self.written else None
 
+    def isolate_new_nodes(self, archive: bytes) -> None:
+        """The model has no volumes."""
+
     def guard_removals(self, guard: Callable[[Sequence[Node]], None]) -> None:
         def ask(nodes: Sequence[Node]) -> None:
             guard(nodes)

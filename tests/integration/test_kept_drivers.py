@@ -52,6 +52,7 @@ def lab(tmp_path_factory):
         found_zone(lab, host := lab.hosts[0])
         lab.frontends.service.stop(host, mask=True, timeout_s=60)
         NodeDatabase(lab.ssh, host, "opennebula").rows(IN_PROLOG, what="adding a VM")
+        lab.install(host, "ruby")
         script = Path(__file__).parent / "scripts/install_toy_drivers.sh"
         run_script(host.name, script, timeout_s=600)
         yield lab

@@ -1,6 +1,5 @@
 """Other people's software on a front-end, with the real systemd, dpkg and MariaDB."""
 
-import shlex
 from collections.abc import Iterator
 from dataclasses import replace
 from types import SimpleNamespace
@@ -39,7 +38,7 @@ def sh(lab: Lab, script: str) -> str:
 
 
 def put(lab: Lab, path: str, text: str, mode: str = "644") -> None:
-    sh(lab, f"printf %s {shlex.quote(text)} | install -D -m {mode} /dev/stdin {path}")
+    lab.put(lab.hosts[0], path, text, mode)
 
 
 def add_unit(lab: Lab, name: str, command: str = "sleep infinity") -> None:
@@ -108,8 +107,9 @@ def test_an_unknown_service_starts_in_a_rollout_but_not_in_a_rehearsal(lab: Lab)
     lab.ssh.run(lab.hosts[0], bake, stdin=baked.pack(fates), what="baking")
     sh(lab, "systemctl daemon-reload; systemctl start mesh haproxy")
     setup = with_fates(lab, fates).configuration
-    for is_rehearsal, state in ((True, "inactive"), (False, "active")):
-        setup.apply_inventory((), lab.hosts, is_rehearsal=is_rehearsal)
+    for command, state in (("install -D /dev/null", "inactive"), ("rm", "active")):
+        sh(lab, f"{command} /etc/onebaton/isolation.nft")
+        setup.apply_inventory((), lab.hosts)
         assert sh(lab, "systemctl is-active mesh haproxy").split() == [state, "active"]
 
 

@@ -2,7 +2,7 @@
 
 import re
 from copy import deepcopy
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 import pytest
 from tests.fakes.desired import desired, image
@@ -34,12 +34,21 @@ class Stage:
     cluster: SimulatedCluster
     migrations: FakeMigrations
     goal: DesiredState
+    isolated: list = field(default_factory=list)
 
     def rehearse(self, *accepted: str, keep: bool = False) -> RehearsalView:
         ctx = Tool(self.cluster, self.goal).ctx
         again = "onebaton rehearse --version 7.0.2"
-        rehearsal = Rehearsal(ctx, self.migrations, self.goal, again, Stopwatch(ctx))
+        rehearsal = Rehearsal(
+            ctx, self.migrations, self.goal, again, Stopwatch(ctx), self.isolate, -1
+        )
         return rehearsal.run(accepted=AcceptedLosses.parse(accepted).tables, keep=keep)
+
+    def isolate(self, node: SshTarget, _server: SshTarget) -> None:
+        machine = self.cluster.machines[node.name]
+        if not any(machine is other for other in self.isolated):
+            assert machine.database is None, "it was seeded before it was isolated"
+            self.isolated.append(machine)
 
     def standing(self) -> tuple[object, ...]:
         """What a rehearsal must leave as it was."""

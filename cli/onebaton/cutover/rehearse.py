@@ -1,8 +1,8 @@
 """Rehearse a change of the database schema: everything but the cut, while production runs.
 
 The zone is only read: a follower is dumped without locks and its log is shipped, as for a roll.
-Everything else happens on copies on one new node outside of the zone. A killed rehearsal leaves
-that node behind, and the next one clears it.
+Everything else happens on copies on one isolated node, which never becomes a server. A killed
+rehearsal leaves that node behind, and the next one clears it.
 
 The offline migration migrates the whole database during the downtime. The held stand-by migrates a
 copy ahead, so that only changed rows remain for the downtime. It is allowed only if both methods
@@ -14,7 +14,7 @@ cut-over unless its table was accepted by name (docs/opennebula.md, "Schema", "M
 """
 
 import json
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 
 from onebaton.cutover import duration
@@ -38,6 +38,7 @@ from onebaton.rollout.situation import (
     MethodName,
     Situation,
     allowed_outage_s,
+    identity,
 )
 from onebaton.rollout.steps.proof import ship_until_caught_up
 from onebaton.rollout.steps.provision import Destroy, Provision, Seed
@@ -63,13 +64,19 @@ KEPT_LINES = 1000
 
 @dataclass(slots=True)
 class Rehearsal:
-    """One rehearsal of one image; ``again`` is the command that repeats it, for messages."""
+    """One rehearsal of one image; ``again`` is the command that repeats it, for messages.
+
+    :param isolate: fences the node off from a server, and from all else, and stops its jobs.
+    :param revision: of its node; negative.
+    """
 
     ctx: StepContext
     migrations: Migrations
     desired: DesiredState
     again: str
     watch: Stopwatch
+    isolate: Callable[[SshTarget, SshTarget], None]
+    revision: int
 
     def run(self, *, accepted: Collection[str], keep: bool) -> RehearsalView:
         """Rehearse, then remove the node.
@@ -79,7 +86,7 @@ class Rehearsal:
         """
         began_at = self.ctx.clock.now()
         situation = self._check_situation()
-        spec = situation.targets[0]
+        spec = replace(situation.targets[0], revision=self.revision)
         try:
             source, host = self._create_and_seed(situation, spec)
             self._catch_up(source.host, host, "log shipped until in sync")
@@ -162,7 +169,9 @@ class Rehearsal:
                 resolution="Creating a node would replace them too. Start them, or let a rollout "
                 "finish, then rehearse again.",
             )
-        blockers = tuple(n.spec.name for n in situation.blocking if _collide(n.spec, spec))
+        # A rollout's node in its place has production's volumes and services.
+        in_place = (node.spec for node in situation.world.nodes if node not in others)
+        blockers = tuple(other.name for other in in_place if identity(other) != identity(spec))
         # A machine that is down is replaced, so its facts do not apply to the new one.
         has_replica = situation.is_up(spec) and situation.is_seeded(spec)
         begin = ctx.clock.monotonic()
@@ -172,13 +181,14 @@ class Rehearsal:
         self.watch.since(begin, duration.NODE)
         there = replace(situation.world, nodes=tuple(ctx.platform.nodes()))
         host = host_named(there, spec.name)
+        self.isolate(host, source.host)
         self.migrations.clear(host)
         self._require_room(source.host, host)
         if has_replica:
             ctx.reporter.note(f"{spec.name} was kept, and is being caught up")
         else:
             begin = ctx.clock.monotonic()
-            seed = Seed(source.host.name, (spec.name,), is_rehearsal=True)
+            seed = Seed(source.host.name, (spec.name,))
             run_step(seed, ctx, there, again=self.again)
             self.watch.since(begin, f"{duration.SEED} {source.host.name}, without locks")
         ctx.configure(host, SOLO_ID)
@@ -220,7 +230,7 @@ class Rehearsal:
             )
         self.ctx.frontends.service.stop(host, mask=True, timeout_s=self.ctx.timeouts.stop_s)
         self.migrations.clear(host)
-        self.ctx.reporter.note(f"{spec.name} is kept; its oned is stopped and masked")
+        self.ctx.reporter.note(f"{spec.name} is kept in isolation; its oned is stopped and masked")
 
     # The copies
 

@@ -43,6 +43,7 @@ class Checkup:
     :param stranded: the operations that a former leader has left.
     :param rollback_obstacles: why a rollback cannot keep the writes; ``None`` without a cut-over.
     :param certificates: that each machine served at the time ``checked_at``.
+    :param jobs: what happens to the servers' cron jobs and timers.
     """
 
     window_s: float
@@ -57,6 +58,7 @@ class Checkup:
     rollback_obstacles: tuple[Finding, ...] | Unknown | None = None
     certificates: Mapping[str, Sequence[ServedCertificate] | Unknown] = field(default_factory=dict)
     checked_at: float = 0.0
+    jobs: tuple[str, ...] = ()
 
     @property
     def carried(self) -> tuple[str, ...]:

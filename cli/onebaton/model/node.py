@@ -26,7 +26,10 @@ def name_build(image_digest: str, revision: int) -> str:
 
 @dataclass(frozen=True, slots=True)
 class NodeSpec:
-    """``revision`` distinguishes nodes of one image that have other settings or files."""
+    """``revision`` distinguishes nodes of one image that have other settings or files.
+
+    That of a rehearsal's node is negative, so no rollout takes it for one of its own.
+    """
 
     name: str
     address: str

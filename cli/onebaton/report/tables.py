@@ -199,6 +199,7 @@ def _plan(view: PlanView, *, verbose: bool) -> Parts:
         yield f"hosts: {', '.join(f'{node} on {host}' for node, host in view.hosts.items())}"
     yield from as_lines((f"warning: {warning}" for warning in view.warnings), "yellow")
     yield from (f"carried over: {change}" for change in view.carried)
+    yield from (f"jobs: {line}" for line in view.jobs)
     if view.duration_s is not None:
         minutes = plural(math.ceil(view.duration_s / 60), "minute")
         yield f"estimated duration: about {minutes}, without hypervisors, soaks and approvals"

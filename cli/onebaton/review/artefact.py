@@ -170,6 +170,7 @@ class Artefact:
     warnings: tuple[str, ...]
     carried: tuple[str, ...] = ()
     changes: tuple[str, ...] = ()
+    jobs: tuple[str, ...] = ()
 
     @property
     def waypoints(self) -> tuple[Waypoint, ...]:
@@ -242,5 +243,11 @@ def plain(artefact: WrittenPlan) -> dict[str, object]:
 
 def essence(artefact: Artefact) -> str:
     """Digest over a plan without its times and without what the doctor found."""
-    passing = {"created_at", "expires_at", "findings", *["changes"] * (not artefact.changes)}
+    passing = {
+        "created_at",
+        "expires_at",
+        "findings",
+        "jobs",
+        *["changes"] * (not artefact.changes),
+    }
     return digest_of({key: value for key, value in plain(artefact).items() if key not in passing})

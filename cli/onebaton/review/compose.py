@@ -52,6 +52,7 @@ def compose(
     preview: Preview,  # of first_nodes
     findings: Sequence[Diagnosis],
     carried: tuple[str, ...] = (),
+    jobs: tuple[str, ...] = (),
     changes: tuple[str, ...] = (),
     warnings: tuple[str, ...] = (),
     created_at: float,
@@ -112,6 +113,7 @@ def compose(
         warnings=(*view.warnings, *warnings),
         carried=carried,
         changes=changes,
+        jobs=jobs,
     )
 
 

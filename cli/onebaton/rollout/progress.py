@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from onebaton.model.cutover import CutoverRecord, CutoverState
 from onebaton.model.finding import Finding
 from onebaton.model.image import short_name
-from onebaton.model.node import Node, NodeState, machine_of, name_build, node_at
+from onebaton.model.node import Node, NodeState, SshTarget, machine_of, name_build, node_at
 from onebaton.model.world import World
 from onebaton.rollout.situation import DesiredState, Replacement, Strategy, served_cutover
 
@@ -43,6 +43,10 @@ class RolloutRecord:
     @property
     def build(self) -> str:
         return name_build(self.digest, self.revision)
+
+    @property
+    def stranger_hosts(self) -> list[SshTarget]:
+        return [SshTarget(*text.removesuffix(")").rsplit(" (", 1)) for text in self.strangers]
 
 
 def goal_of(

@@ -14,6 +14,7 @@ from onebaton.cloud.guard import CloudGuard
 from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError
 from onebaton.health.hypervisor_checks import describe_incompatible, list_remaining_work
+from onebaton.jobs.mover import JobMover
 from onebaton.model.world import World
 from onebaton.operations.guard import DowntimeGuard
 from onebaton.operations.handover.courier import Run, StillRunningError
@@ -22,7 +23,7 @@ from onebaton.operations.recovery import StrandedError
 from onebaton.report import kept
 from onebaton.rollout.boundaries import StageBoundaries
 from onebaton.rollout.drivers import report_outdated, update_drivers
-from onebaton.rollout.events import Event, EventStream, Listener, Planned
+from onebaton.rollout.events import Event, EventStream, Listener, Observed, Planned
 from onebaton.rollout.numbers import StepNumbers
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.probing import ServerProbe
@@ -86,6 +87,19 @@ class Change:
         return guard_cloud(self.context, self.command)
 
     @cached_property
+    def _jobs(self) -> JobMover:
+        return JobMover(self.context.jobs, self.context.reporter)
+
+    def _move_jobs(self, world: World) -> None:
+        if self.context.config.clone is None:
+            self.lock.require()
+            self._jobs.follow_leader(world, self.context.notes.rollout.load())
+
+    def on(self, event: Event) -> None:
+        if isinstance(event, Observed) and not event.is_in_step and event.world.quorum.holds:
+            self._move_jobs(event.world)
+
+    @cached_property
     def _recovery(self) -> RecoveryRun:
         return RecoveryRun(self.context, self.recorder)
 
@@ -137,7 +151,7 @@ class Change:
             if probe is not None:
                 self._probes.append(probe)
                 listeners = (probe, *listeners) if probed == "servers" else listeners
-            listeners = (self.recorder, Forecast(context), self.state_copy, *listeners)
+            listeners = (self.recorder, Forecast(context), self.state_copy, *listeners, self)
             events = EventStream(listeners, self._journal, context.reporter)
             with self.reporting_failure(), self._stops.watch(inherits=inherits_stop) as stop:
                 runner = Runner(
@@ -189,6 +203,7 @@ class Change:
             # A cut that was rolled back has interrupted operations too.
             try:
                 if (world := observe_once(self.context)).leader and not world.cutting:
+                    self._move_jobs(world)
                     recover(observe_once(self.context) if finish(world) else world)
             except OnebatonError as error:
                 self.context.reporter.warn(f"operations may be left: {error.message}")
@@ -198,6 +213,7 @@ class Change:
         """Recover interrupted operations in a run without steps."""
         ctx = self._make_locked_context()
         with self.reporting_failure():
+            self._move_jobs(world)
             if self.context.courier.finish(world):
                 world = observe(self.context)
             self._recovery.run(ctx, world, origins)
@@ -291,6 +307,7 @@ class Change:
         """
         with self.reporting_failure(self.context.options.command_line("recover"), notes):
             self._recovery.require_decided()
+            self._jobs.require_started(self.context.options.command_line("recover"))
         if not self.recorder.is_worth_keeping:
             notes = ("nothing to do", *nothing, *self._recovery.notes)
             return ReportView(title, (), self._gaps(), notes, self.run, alert=self.alert)

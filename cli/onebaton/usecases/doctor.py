@@ -10,6 +10,7 @@ from onebaton.health.check import DoctorInputs
 from onebaton.health.checkup import collect_checkup
 from onebaton.health.doctor import DoctorView, diagnose
 from onebaton.hypervisors.upgrade import can_reach_hosts
+from onebaton.jobs.rules import describe_jobs
 from onebaton.model.facts import ConfigChange, Undecided, Unknown
 from onebaton.model.references import Reference
 from onebaton.model.world import World
@@ -17,6 +18,7 @@ from onebaton.node.access.answers import query_each
 from onebaton.node.config.configuration import unread
 from onebaton.node.config.oned_conf import hook_of
 from onebaton.operations.model import Origin
+from onebaton.parallel import on_each
 from onebaton.rollout.situation import DesiredState, Situation
 from onebaton.rollout.steps.step import desired_nodes, leader_of
 from onebaton.usecases.host_run import observe_hosts
@@ -64,6 +66,7 @@ def collect_inputs(
         take_inventory=partial(find_undecided, context, desired, world),
         survey_cloud=partial(survey_cloud, context, world, log_in=log_in),
     )
+    checkup = replace(checkup, jobs=_describe_jobs(context, situation))
     hook, is_baked = hook_of(config, "leader"), bool(desired.image.digest)
     monitored_at, dropped = config.zone.monitored_at, config.fates.dropped
     placement = context.platform.place(desired_nodes(world.nodes, made=situation.targets))
@@ -92,6 +95,16 @@ def find_undecided(context: Context, desired: DesiredState, world: World) -> tup
     foreign = {member.host.name for member in world.members if member.node is None}
     items = (i for i in found.items if i.id not in provided or not foreign.isdisjoint(i.servers))
     return (*review(replace(found, items=(*items,)), config), *of_image)
+
+
+def _describe_jobs(context: Context, situation: Situation) -> tuple[str, ...]:
+    config = context.config
+    if config.clone is not None or config.inventory is None or not situation.old_leads:
+        return ()
+    answers = on_each([m.host for m in situation.old if m.facts], context.jobs.list_jobs)
+    jobs = {host: own for host, own in answers.items() if not isinstance(own, OnebatonError)}
+    unread = (f"those of {host.name} could not be listed" for host in answers if host not in jobs)
+    return (*describe_jobs(jobs, config.fates), *unread)
 
 
 def _find_references(context: Context, world: World) -> tuple[Reference, ...] | Unknown:

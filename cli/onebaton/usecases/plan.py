@@ -105,6 +105,7 @@ class Decision:
         return replace(
             view,
             carried=checkup.carried,
+            jobs=checkup.jobs,
             warnings=(*view.warnings, *checkup.lost, *list_warnings(self.examined)),
             hosts={name: placement.host_of[name] for name in placement.new},
         )
@@ -215,6 +216,7 @@ def compose_plan(context: Context, world: World) -> tuple[Decision, Artefact]:
         preview=preview,
         findings=diagnose(replace(examined, situation=situation)) if examined else (),
         carried=examined.checkup.carried if examined else (),
+        jobs=examined.checkup.jobs if examined else (),
         created_at=now,
         expires_at=now + context.config.plans.max_age_hours * HOUR_S,
     )

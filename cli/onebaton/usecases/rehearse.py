@@ -1,6 +1,7 @@
 """``rehearse``: tries a schema migration on a copy, or a whole rollout in a clone."""
 
 from dataclasses import replace
+from functools import partial
 
 from onebaton.clone.clone import find_clones
 from onebaton.context import Context
@@ -10,6 +11,7 @@ from onebaton.health.machine_checks import find_sqlite_problems
 from onebaton.model.facts import Examination
 from onebaton.model.finding import refuse_if_any
 from onebaton.model.node import ClonePhase, SshTarget
+from onebaton.node.cutover.isolation import pack_isolation
 from onebaton.rollout.steps.step import Stopwatch, leader_of
 from onebaton.usecases.change import begin_change, make_step_context, name_run
 from onebaton.usecases.clones import create_clone, remove_clone
@@ -52,10 +54,25 @@ def _migrate(context: Context, *, keep: bool) -> RehearsalView:
         _require_storable(context, retry)
         if context.config.podman_hosts:
             _require_container_storage(context, retry)
-        desired = change.target.choose(observe(context))
+        world = observe(context)
+        desired = change.target.choose(world)
         check_against_image(context, desired.image)
-        rehearsal = Rehearsal(ctx, context.migrations, desired, retry, Stopwatch(ctx))
+        context.platform.isolate_new_nodes(pack_isolation(context.config))
+        rehearsal = Rehearsal(
+            ctx,
+            context.migrations,
+            desired,
+            retry,
+            Stopwatch(ctx),
+            isolate=partial(_isolate, context),
+            revision=change.target.compare(world).for_rehearsal,
+        )
         return _save(context, rehearsal.run(accepted=context.accepted.tables, keep=keep))
+
+
+def _isolate(context: Context, node: SshTarget, server: SshTarget) -> None:
+    context.isolation.isolate(node, server.address)
+    context.jobs.stop(node, server)
 
 
 def _require_container_storage(context: Context, retry: str) -> None:

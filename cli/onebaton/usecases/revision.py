@@ -87,12 +87,21 @@ class Revisions:
         if self.is_committed or self._can_update:
             return self._begun[0].spec.revision
         serving = {m.node.spec.revision for m in self.world.members if m.node is not None}
-        fitting = (number for number, nodes in self._groups.items() if not self.describe(nodes))
+        fitting = (number for number in self._list_fitting() if number >= 0)
         own = (
             node.spec for node in self.world.nodes if node.spec.image_digest == self.image.digest
         )
-        unused = 1 + max((spec.revision for spec in own), default=-1)
+        unused = 1 + max([-1, *(spec.revision for spec in own)])
         return max(fitting, key=lambda number: (number in serving, number), default=unused)
+
+    @property
+    def for_rehearsal(self) -> int:
+        """That of a node that a rehearsal has kept, unless the repository has changed since."""
+        kept = (number for number in self._list_fitting() if number < 0)
+        return next(kept, min([0, *self._groups]) - 1)
+
+    def _list_fitting(self) -> list[int]:
+        return [number for number, nodes in self._groups.items() if not self.describe(nodes)]
 
     def describe(self, nodes: Iterable[Node | None]) -> tuple[str, ...]:
         """How the repository differs from these nodes."""

@@ -57,7 +57,7 @@ class Target:
         """With the revision that the zone has, or is being rolled to."""
         digest, begun = self.image.digest, self._context.notes.rollout.load()
         own = [r.revision for r in self._context.definitions.load() if r.image_digest == digest]
-        revision = begun.revision if begun and begun.digest == digest else max(own, default=0)
+        revision = begun.revision if begun and begun.digest == digest else max([0, *own])
         return replace(self.desire(self.image), revision=revision)
 
     def choose(self, world: World) -> DesiredState:

@@ -3,13 +3,14 @@
 from dataclasses import replace
 from functools import cached_property
 from pathlib import Path
+from types import SimpleNamespace
 
 from tests.fakes.cloud import FakeCloud
 from tests.fakes.desired import ELSEWHERE, SLOTS
 from tests.fakes.examiner import FakeExaminer, sound
 from tests.fakes.hypervisors import FakeHypervisors
 from tests.fakes.simulated.cluster import PASSWORD, SOLO, VIP, SimulatedCluster
-from tests.fakes.simulated.upkeep import NoSecretFiles, SimulatedStateCopies
+from tests.fakes.simulated.upkeep import NoSecretFiles, SimulatedJobs, SimulatedStateCopies
 from tests.fakes.store import MemoryStore
 
 from onebaton.adoption.inventory import Inventory
@@ -92,6 +93,8 @@ def context_class(cluster: SimulatedCluster, **ports: object) -> type[Context]:
         "find_edits": lambda _new, _old, _since: (),
         "find_references": lambda _hosts: (),
         "state_copies": SimulatedStateCopies(cluster),
+        "jobs": SimulatedJobs(),
+        "isolation": SimpleNamespace(isolate=lambda _host, _outside: None),
         "secret_files": NoSecretFiles(),
         "read_edited": lambda _host: Edited({}, {}, {}),
         **ports,

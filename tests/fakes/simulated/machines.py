@@ -367,9 +367,7 @@ class FakeFrontEnds:
     def secret_digest(self, host: SshTarget) -> str | None:
         return self.facts(host).secret_digest
 
-    def apply_inventory(
-        self, sources: Sequence[SshTarget], targets: Sequence[SshTarget], **_
-    ) -> None:
+    def apply_inventory(self, sources: Sequence[SshTarget], targets: Sequence[SshTarget]) -> None:
         for host in (*sources, *targets):
             self._asked("apply_inventory", host)
 

@@ -1,9 +1,12 @@
-"""The nodes' copies of the state, and nodes without certificates."""
+"""The nodes' copies of the state, their jobs, and nodes without certificates."""
 
+import threading
 from dataclasses import dataclass, field
 
 from tests.fakes.simulated.cluster import SimulatedCluster
 from tests.fakes.simulated.machines import find_machine
+
+_SWITCHING = threading.Lock()
 
 
 @dataclass
@@ -21,6 +24,25 @@ class SimulatedStateCopies:
     def write(self, host, serial, entries):
         if serial > self.read_serial(host):
             self.copies[host] = serial, entries
+
+
+@dataclass
+class SimulatedJobs:
+    """``history`` has the names of the machines that run the jobs, after each change."""
+
+    history: list = field(default_factory=lambda: [frozenset()])
+
+    def list_jobs(self, _host):
+        return ()
+
+    def start(self, host):
+        with _SWITCHING:
+            self.history.append(self.history[-1] | {host.name})
+
+    def stop(self, host, _leader):
+        with _SWITCHING:
+            self.history.append(self.history[-1] - {host.name})
+        return False
 
 
 class NoSecretFiles:

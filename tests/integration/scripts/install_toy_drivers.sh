@@ -3,8 +3,6 @@
 # A line "ID COMMAND" in /tmp/requests is a request; the command's output is the result's payload.
 set -eu
 
-sed -i /srv.packages/d /etc/apt/sources.list.d/test.list
-apt-get update -q && DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends ruby </dev/null
 mkdir -p /usr/lib/one/mads /etc/systemd/system/opennebula.service.d
 cd /usr/lib/one/mads
 # Ruby names a thread after its file.

@@ -1,8 +1,11 @@
 # shellcheck shell=bash
 # Create symbolic links. Reads the path of each and its target, a line each.
+source isolated.sh
+
 umask 022
 while IFS= read -r path && IFS= read -r target; do
   [ "$(readlink "$path")" != "$target" ] || continue
+  if is_isolated && [ ! -e "$target" ] && [[ $path == /var/lib/one/datastores* ]]; then continue; fi
   owner=root
   [[ $path != /var/lib/one/* ]] || owner=oneadmin
   runuser -u $owner -- mkdir -p "${path%/*}/"

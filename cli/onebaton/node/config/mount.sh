@@ -1,6 +1,9 @@
 # shellcheck shell=bash
 # Mount file systems, now and at each boot. Reads lines of fstab(5), whose options may hold a
 # password. Those that are mounted already stay as they are.
+source isolated.sh
+
+if is_isolated; then cat >/dev/null; exit; fi
 while read -r line; do
   read -r _ place _ <<< "$line"
   place=$(printf %b "${place//\\/\\0}")

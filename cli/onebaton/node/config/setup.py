@@ -17,6 +17,7 @@ from onebaton.node.config import carried, oned_conf
 from onebaton.node.config.configuration import STATEMENT_FILES, File, read_files
 from onebaton.node.config.declared import apply_declared
 from onebaton.node.config.edits import has_edits_of
+from onebaton.node.config.firewall import apply_firewall
 from onebaton.node.config.inherit import NodeChanges
 from onebaton.node.config.simulation import install_simulator, with_simulated_drivers
 from onebaton.node.database.mariadb import NodeDatabase, literal
@@ -103,25 +104,13 @@ class NodeSetup(NodeChanges):
         edits = {n: f for n, f in changed.items() if not has_edits_of(n, None, f, coming.get(n))}
         self.save_overwritten(target, edits)
 
-    def apply_inventory(
-        self,
-        sources: Sequence[SshTarget],
-        targets: Sequence[SshTarget],
-        *,
-        is_rehearsal: bool = False,
-    ) -> None:
+    def apply_inventory(self, sources: Sequence[SshTarget], targets: Sequence[SshTarget]) -> None:
         archive = carried.read_carried(self.ssh, sources, self.config.fates)
         origins = [source.name for source in sources]
-        on_all(targets, partial(self.write_inventory, archive, origins, is_rehearsal=is_rehearsal))
+        on_all(targets, partial(self.write_inventory, archive, origins))
 
-    def write_inventory(
-        self,
-        archive: bytes,
-        origins: Sequence[str],
-        target: SshTarget,
-        *,
-        is_rehearsal: bool = False,
-    ) -> None:
+    def write_inventory(self, archive: bytes, origins: Sequence[str], target: SshTarget) -> None:
+        apply_firewall(self.ssh, target, self.config)
         # The files come first: a mount may need its credentials.
         if archive:
             self._save_carried_edits(target, archive)
@@ -131,7 +120,7 @@ class NodeSetup(NodeChanges):
             script = shell.script("node/config/start_failed.sh", units="\n".join(units))
             timeout_s = SHORT_TIMEOUT_S * (1 + len(units))
             self.ssh.run(target, script, timeout_s=timeout_s, what="starting the baked units")
-        if self.config.inventory is not None and self.config.clone is None and not is_rehearsal:
+        if self.config.inventory is not None and self.config.clone is None:
             script = shell.script("node/config/start_held.sh")
             self.ssh.run(target, script, timeout_s=60, what="starting the baked services")
 

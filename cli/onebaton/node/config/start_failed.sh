@@ -1,7 +1,9 @@
 # shellcheck shell=bash
 # Start the baked units again that have failed: at the first boot, a node has no secrets yet.
 : "${units:?}"  # a line each
+source isolated.sh
 
+! is_isolated || exit 0
 while IFS= read -r unit; do
   systemctl is-failed --quiet -- "$unit" || continue
   systemctl reset-failed -- "$unit"

@@ -1,5 +1,8 @@
 # shellcheck shell=bash
 # Start the services that the image holds back (35-inventory.sh), now and at each boot.
+source isolated.sh
+
+! is_isolated || exit 0
 held=/usr/share/onebaton/held-units allowed=/var/lib/onebaton/services-allowed
 [[ -s $held && ! -s $allowed ]] || exit 0
 

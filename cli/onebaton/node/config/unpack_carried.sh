@@ -4,6 +4,9 @@
 : "${digest:?}"
 : "${emptied?}" "${units?}"  # directories that the archive replaces, and units; a line each
 : "${origins?}"  # the machines that the files are from, a line each
+source isolated.sh
+
+! is_isolated || units=
 stamp=/var/lib/onebaton/carried
 if [ "$(cat $stamp 2>/dev/null)" = "$digest" ]; then cat >/dev/null; exit; fi
 umask 022

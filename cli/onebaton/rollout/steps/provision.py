@@ -73,7 +73,6 @@ class Seed(Step):
     stage = "provisioned"
     source: str = field(compare=False)
     targets: tuple[str, ...]
-    is_rehearsal: bool = False
 
     @property
     def id(self) -> str:
@@ -112,9 +111,7 @@ class Seed(Step):
                 ctx.frontends.service.stop(target, mask=False, timeout_s=ctx.timeouts.stop_s)
         ctx.reporter.progress(f"copying secrets, files and configuration from {source.name}")
         ctx.frontends.secrets.copy_secrets(source, targets)
-        ctx.frontends.configuration.apply_inventory(
-            inventory_sources(world, targets), targets, is_rehearsal=self.is_rehearsal
-        )
+        ctx.frontends.configuration.apply_inventory(inventory_sources(world, targets), targets)
         ctx.frontends.configuration.inherit_configuration(
             source, targets, accepted=ctx.accepted.items
         )
