@@ -35,7 +35,7 @@ losses = $(foreach table,$(ACCEPT),--accept-loss $(table))
 until = $(if $(UNTIL),--until $(UNTIL))
 
 .PHONY: help setup check bake plan rehearse rollout continue rollback finalize status doctor drift \
-    verify demo test test-faults test-kvm test-real test-schedules unit lint bench docs release \
+    verify demo test test-faults test-kvm test-vm-host test-real test-schedules unit lint bench docs release \
     clean needs-python needs-operator needs-bake needs-demo needs-unit needs-lint needs-docs \
     needs-release
 # Two installations must not run at once.
@@ -153,6 +153,9 @@ test-faults: setup ## Inject real faults into two local zones, then run the test
 
 test-kvm: setup ## Upgrade three emulated virtual machines on two libvirt hosts; not part of any other target
 	@$(BIN)/pytest tests/kvm --exitfirst --verbose --capture=no --durations 0 --durations-min 20
+
+test-vm-host: setup ## Run a node on an emulated server with its own kernel (PODMAN_PREFIX=another podman's directory)
+	@$(BIN)/pytest tests/vm_host --exitfirst --verbose --capture=no --durations 0 --durations-min 20
 
 # The tests share one zone, so the first failure ends the run.
 test-real: setup ## Run the acceptance suite on real OpenNebula packages (ONEBATON_REPO=directory or URL, TESTS=files)
