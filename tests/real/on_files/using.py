@@ -3,7 +3,7 @@
 import contextlib
 import itertools
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
 from tests.e2e.running import Running, wait_until
@@ -76,8 +76,17 @@ def wait_for_new_leader(estate: Estate, former: str, command: Running) -> str:
     return wait_until("the new leader", find, timeout_s=COMMAND_TIMEOUT_S, interval_s=2)
 
 
-def adopt_as_hosts(administrator: Administrator, version: str) -> None:
-    """Adopt the front-ends as the podman hosts of their successors, then bake and rehearse."""
+def adopt_as_hosts(
+    administrator: Administrator,
+    version: str,
+    *options: str,
+    decide: Callable[[dict], None] = lambda _: None,
+) -> None:
+    """Adopt the front-ends as the podman hosts of their successors, then bake and rehearse.
+
+    :param options: of the rehearsal.
+    :param decide: changes the section ``inventory``.
+    """
     estate = administrator.estate
     front_ends = estate.addresses(HAND_BUILT)[: estate.size]
     administrator.adopt("--version", version, upgrades_hosts=True)
@@ -88,8 +97,9 @@ def adopt_as_hosts(administrator: Administrator, version: str) -> None:
             settings["zone"]["vip"]["address"] = f"{estate.vips[0]}/24"
         # The users' VMs take the place of a canary.
         del settings["verify"]
+        decide(settings["inventory"])
     with ThreadPoolExecutor() as pool:
         installations = pool.map(administrator.install_podman, front_ends)
         administrator.onebaton("bake")
         list(installations)
-    administrator.onebaton("rehearse")
+    administrator.onebaton("rehearse", *options)
