@@ -41,6 +41,8 @@ nav:
   - Upgrade:
       - Checklist: upgrade-day.md
       - Inventory: inventory.md
+      - Cron jobs and timers: jobs.md
+      - Firewall: firewall.md
       - Rolling upgrades: roll.md
       - Schema upgrades: cut-over.md
       - Rollback: rollback.md
