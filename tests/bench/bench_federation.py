@@ -108,7 +108,7 @@ def run_round(packages: Packages, number: int) -> Iterator[Result]:
         for subject in subjects:
             subject.site.administrator.choose_release(LATEST)
             subject.site.bake()
-            subject.site.onebaton("rehearse", "--keep")
+            subject.site.onebaton("rehearse")
             yield measure(subject, "cut-over", LATEST, "a", "b")
             subject.site.onebaton("finalize", "--yes")
 

@@ -61,7 +61,7 @@ def adopt_without_checks(administrator: Administrator) -> None:
         del settings["verify"]
         settings["platform"]["memory_mib"] = NODE_MIB
     administrator.onebaton("bake")
-    administrator.onebaton("rehearse", "--keep")
+    administrator.onebaton("rehearse")
 
 
 def measure(zone: Zone, administrator: Administrator, command: str) -> float:

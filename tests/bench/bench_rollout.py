@@ -135,7 +135,7 @@ def main() -> int:
         if not options.no_roll:
             print(*measure(f"roll {OLD} → {NEW}", "b"), sep="\n", flush=True)  # noqa: T201 - the result
         fill(machines, old)
-        LAB.onebaton("rehearse", "--keep", *CUT, timeout_s=LONG_S)
+        LAB.onebaton("rehearse", *CUT, timeout_s=LONG_S)
         LAB.onebaton("rollout", "--until", "held", *CUT, timeout_s=LONG_S)
         LAB.call(LAB.vip, "one.vm.update", 1, 'LABELS="web"', Updates.MERGE)
         name = f"cut-over {source} → {LATEST}, {machines} VMs, from the stage held"

@@ -281,7 +281,7 @@ def test_under_writes_of_every_pool_nothing_is_lost(cut: Lab):
     To the latest release, while the machines of the one that was taken back are still there.
     """
     cut.prepare(version=LATEST, scripts=(cut.folder / "shorter.sh",))
-    rehearsal = run(cut.command("rehearse", *ACCEPTED, "--keep"))
+    rehearsal = run(cut.command("rehearse", *ACCEPTED))
     rehearsal.show("rehearse with the migrator as it is")
     assert rehearsal.status == 0, rehearsal.err
     assert " s offline)" in unfolded(rehearsal.out)

@@ -30,7 +30,7 @@ def rehearsed_zone(folder: str, name: str, net: str) -> Iterator[Trial]:
         for number in range(5):
             body = DOCUMENT.format(f"before-{number}")
             lab.call(lab.vip, "one.document.allocate", body, SERVICE_TYPE)
-        lab.onebaton("rehearse", "--keep")
+        lab.onebaton("rehearse")
         yield Trial(lab, generation="a")
 
 

@@ -72,7 +72,7 @@ def test_a_parked_server_comes_back_without_an_election(lab: Lab):
 
 def test_after_a_cut_no_server_is_started_and_none_forces_an_election(lab: Lab):
     new = lab.addresses("a")
-    lab.onebaton("rehearse", "--version", NEXT_SCHEMA, "--keep")
+    lab.onebaton("rehearse", "--version", NEXT_SCHEMA)
     with writes(lab) as traffic:
         with Trial(lab).command("rollout", "--version", NEXT_SCHEMA) as command:
             with command.frozen_at("done", "cut-over:"):

@@ -95,9 +95,9 @@ def test_a_file_of_d819fc9c_outlasts_the_next_patch(zone, mirror, administrator,
     administrator.onebaton("hypervisors", "plan", status=CHANGES)
 
     administrator.onebaton("rehearse", "--keep")
-    states = "systemctl is-enabled keepalived; systemctl is-active keepalived nginx"
+    states = "systemctl is-enabled keepalived; systemctl is-active keepalived"
     node = zone.estate.addresses("a")[0]
-    assert zone.estate.sh(node, states).split() == ["enabled", "inactive", "active"]
+    assert zone.estate.sh(node, states).split() == ["enabled", "inactive"]
 
 
 def test_adopt(zone: Zone, mirror: Mirror, administrator: Administrator):
@@ -111,7 +111,7 @@ def test_adopt(zone: Zone, mirror: Mirror, administrator: Administrator):
         assert f"# - package:{name}\n" in administrator.config.read_text()
     assert administrator.accept_proposals() == 3  # and the hook's log
     administrator.onebaton("bake")
-    administrator.onebaton("rehearse", "--keep")
+    administrator.onebaton("rehearse")
 
 
 def test_an_edited_sudoers_file_is_refused(estate: Estate, administrator: Administrator):
@@ -125,6 +125,7 @@ def test_an_edited_sudoers_file_is_refused(estate: Estate, administrator: Admini
 
 def test_a_node_on_which_the_driver_fails_is_refused(estate: Estate, administrator: Administrator):
     node = estate.addresses(NEW)[0]
+    administrator.onebaton("rollout", "--until", "provisioned")
     estate.sh(node, f"mv {LIBRARY} /root")
     assert "datastore-driver:100" in administrator.onebaton("rollout", status=REFUSED).err
     estate.sh(node, f"mv /root/acme_driver.rb {LIBRARY}")

@@ -117,10 +117,11 @@ def test_a_local_repository_is_uploaded_and_another_is_not(platform: str):
 def test_a_platforms_own_parts_come_with_those_of_all():
     image = _image("/srv/packages")
     podman, aws = ingredients(image, "podman", "6.10.5-1"), ingredients(image, "aws", "6.10.5-1")
-    assert podman.keys() < aws.keys()
+    common = ingredients(image, "without-parts", "6.10.5-1")
+    assert common.keys() == podman.keys() & aws.keys()
     assert "files/usr/local/lib/onebaton/leader-address" in aws
-    assert {name: aws[name] for name in podman if name != "packages.list"} == {
-        name: podman[name] for name in podman if name != "packages.list"
+    assert {name: aws[name] for name in common if name != "packages.list"} == {
+        name: podman[name] for name in common if name != "packages.list"
     }
     assert set(debian_packages("aws")) - set(debian_packages("podman")) >= {"cloud-init"}
     assert script_order(aws)[0] == "provision/05-ready.sh"
@@ -130,10 +131,11 @@ def test_a_platforms_own_parts_come_with_those_of_all():
 def test_the_operators_scripts_run_before_the_image_is_cleaned_and_checked():
     names = [f"provision/{path.name}" for path in part("packer", "provision").iterdir()]
     ordered = script_order(dict.fromkeys([*names, "scripts/01-b", "scripts/00-a", "apt/x"], b""))
-    assert ordered[-5:] == [
+    assert ordered[-6:] == [
         "scripts/00-a",
         "scripts/01-b",
         "provision/80-clean.sh",
+        "provision/81-jobs.sh",
         "provision/85-configuration.sh",
         "provision/90-sealed.sh",
     ]
