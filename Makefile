@@ -154,7 +154,7 @@ test-faults: setup ## Inject real faults into two local zones, then run the test
 test-kvm: setup ## Upgrade three emulated virtual machines on two libvirt hosts; not part of any other target
 	@$(BIN)/pytest tests/kvm --exitfirst --verbose --capture=no --durations 0 --durations-min 20
 
-test-vm-host: setup ## Run a node on an emulated server with its own kernel (PODMAN_PREFIX=another podman's directory)
+test-vm-host: setup ## Run a node on an emulated server with its own kernel; not part of any other target
 	@$(BIN)/pytest tests/vm_host --exitfirst --verbose --capture=no --durations 0 --durations-min 20
 
 # The tests share one zone, so the first failure ends the run.

@@ -76,7 +76,7 @@ def install_system() -> Path:
     return tree
 
 
-def make_disk(lab: VmLab, tree: Path, podman_prefix: str) -> Path:
+def make_disk(lab: VmLab, tree: Path) -> Path:
     disk = DIRECTORY.with_name("disk")
     image = json.loads(of_release(lab.folder / "state/images", OLD)[-1].read_text())["name"]
     variables = {
@@ -84,7 +84,6 @@ def make_disk(lab: VmLab, tree: Path, podman_prefix: str) -> Path:
         "DISK": str(disk),
         "ADDRESS": lab.host,
         "PUBLIC_KEY": (lab.folder / "ssh_key.pub").read_text(),
-        "PODMAN_PREFIX": podman_prefix,
     }
     pipeline = [
         "sh",
@@ -135,7 +134,7 @@ def running_machine(tree: Path, disk: Path) -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def vm_lab(podman_prefix: str) -> Iterator[VmLab]:
+def vm_lab() -> Iterator[VmLab]:
     """A booted host without nodes, which has the zone's image."""
     lab = VmLab(DIRECTORY, "vm", "10.201.109", size=1)
     DIRECTORY.mkdir(parents=True, exist_ok=True)
@@ -148,6 +147,6 @@ def vm_lab(podman_prefix: str) -> Iterator[VmLab]:
         lab.onebaton("bake", timeout_s=1800)
         forget_older_images(lab)
         tree = install_system()
-        with running_machine(tree, make_disk(lab, tree, podman_prefix)):
+        with running_machine(tree, make_disk(lab, tree)):
             lab.wait_for_boot(lab.host)
             yield lab

@@ -4,7 +4,6 @@ from collections.abc import Iterator
 
 import pytest
 from tests.e2e.lab import LEADER, ROOT
-from tests.e2e.podman_hosts import PODMAN_PREFIX
 from tests.e2e.running import wait_until
 from tests.e2e.traffic import DOCUMENT_TYPE
 from tests.fakes.reporter import ListReporter
@@ -27,7 +26,7 @@ DENIED_PORT = 111
 
 @pytest.fixture(scope="module")
 def lab() -> Iterator[VmLab]:
-    with vm_lab(PODMAN_PREFIX) as made:
+    with vm_lab() as made:
         yield made
 
 
@@ -40,7 +39,7 @@ def context(lab: VmLab) -> Iterator[Context]:
 def test_the_host_is_like_a_server(lab: VmLab):
     asked = "{{.Host.CgroupManager}} {{.Host.Security.AppArmorEnabled}} {{.Host.OCIRuntime.Name}}"
     shown = lab.sh(lab.host, f"podman info --format '{asked} {{{{.Version.Version}}}}'")
-    assert shown.startswith("systemd" if PODMAN_PREFIX else "systemd true crun 5.")
+    assert shown.startswith("systemd true crun 5.")
     assert lab.sh(lab.host, "stat -f -c %T /sys/fs/cgroup") == "cgroup2fs"
     assert "Permission denied" in lab.sh(lab.host, f"ls {EXPORT} 2>&1 || true")
 

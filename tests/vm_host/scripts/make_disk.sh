@@ -1,9 +1,8 @@
 #!/bin/bash
 # Makes DISK of the installed system in TREE: a server at ADDRESS with a bond, ufw, an NFS mount with
 # root_squash, and the podman image on standard input. Sending that to the machine would take minutes.
-# If PODMAN_PREFIX is set, the podman and the runtime in that directory replace Debian's.
 set -euo pipefail
-: "${TREE:?}" "${DISK:?}" "${ADDRESS:?}" "${PUBLIC_KEY:?}" "${PODMAN_PREFIX?}"
+: "${TREE:?}" "${DISK:?}" "${ADDRESS:?}" "${PUBLIC_KEY:?}"
 
 root=$DISK.files
 rm -rf "$root" "$DISK"
@@ -43,10 +42,4 @@ put etc/exports <<<'/srv/export 127.0.0.1(rw,root_squash,no_subtree_check)'
 put etc/nfs.conf <<<$'[nfsd]\ngrace-time=10\nlease-time=10'
 put etc/fstab <<<'127.0.0.1:/srv/export /mnt/one nfs4 defaults 0 0'
 
-if [ -n "$PODMAN_PREFIX" ]; then
-    mkdir -p ".${PODMAN_PREFIX%/*}"
-    cp -a "$PODMAN_PREFIX" ".$PODMAN_PREFIX"
-    rm usr/bin/crun usr/share/containers/containers.conf
-    for program in podman conmon runc; do ln -sf "$PODMAN_PREFIX/bin/$program" usr/bin; done
-fi
 mke2fs -q -t ext4 -E lazy_itable_init=0 -d "$root" "$DISK" 20G
