@@ -27,8 +27,8 @@ collect_ignore = ["real"]
 #: Limit for each line of an error in a test report: a command may be a whole script.
 MAX_LINE_LENGTH = 300
 
-#: Files of ``tests/e2e`` with zones of their own: the longest ones, never both at the same time.
-ZONES_OF_THEIR_OWN = ("test_clone", "test_cutover")
+#: Files of ``tests/e2e`` with zones of their own: together, they take half of the time.
+ZONES_OF_THEIR_OWN = ("test_adopt", "test_clone", "test_cutover")
 #: Files of ``tests/faults`` whose tests build on each other, in a zone of their own.
 FAULTS_WITH_OWN_ZONE = {
     path.stem

@@ -284,6 +284,7 @@ def assert_gone(lab: Lab, clone: str, secret: str) -> None:
     assert "1BC90A" not in Path("/proc/net/route").read_text()
 
 
+@pytest.mark.long
 def test_without_a_fence_it_is_refused_and_nothing_starts(production: Lab):
     lab = production
     before = standing(lab)
@@ -343,6 +344,7 @@ def refused(lab: Lab) -> Outcome:
     return outcome
 
 
+@pytest.mark.long
 def test_a_copy_of_a_dump_that_is_still_productions_is_refused_before_its_start(production: Lab):
     lab = production
     before = standing(lab)
