@@ -282,6 +282,6 @@ def test_destroy_leaves_nothing_on_the_hosts(lab: HostedLab):
     left = "ip link; findmnt; podman volume ls; ls /etc/systemd/system /etc/onebaton/nodes"
     for host in lab.hosts:
         assert (
-            run_script(host, f"({left}) | grep -E 'vethob|libpod-|onebaton-|hosted-' || true") == ""
+            run_script(host, f"({left}) | grep -E 'vethob|scope.d|onebaton-|hosted-' || true") == ""
         )
         assert (list_nodes(host), run_script(host, f"ls {SHARED}")) == ([], "of-first\n")
