@@ -21,6 +21,8 @@ from onebaton.node.config.carried import debian_path
 #: The origin of the references in OpenNebula's own settings.
 SETTINGS = "/etc/one"
 PASSWORD_ITEM = "database-password:oned"  # noqa: S105 - a name
+#: Every node has these, although no package owns them.
+_STANDARD_DIRECTORIES = ("/home", "/media", "/mnt", "/opt", "/root", "/srv")
 #: Packages and the platform create files there that no package owns.
 _may_be_generated = debian.match_names(
     "/etc /usr /bin /sbin /lib* /var/lib /var/cache /var/log /var/spool /var/mail /var/www/html"
@@ -118,7 +120,8 @@ class Forecast:
         is_provided = fate not in (None, "dropped") or any(i.fate != "dropped" for i in below)
         if is_provided or any(is_below(path, mount) for mount in self.mount_points):
             return None
-        if debian.is_platform_file(path) or (not below and _may_be_generated(path)):
+        is_standard = path in _STANDARD_DIRECTORIES or debian.is_platform_file(path)
+        if is_standard or (not below and _may_be_generated(path)):
             return None
         doubt = f"new nodes lack {path}"
         if fate is None and not below and need.can_carry:

@@ -25,6 +25,7 @@ def list_decisions(machine: Machine, tmp_path) -> dict[str, str]:
     [
         ("", "/usr/local/bin/report", []),
         ("jq", "/usr/bin/jq", []),
+        ("", "/srv", []),
         ("", "/mnt/nas/report.sh", []),
         ("", "/root/report.sh", ["/root/report.sh"]),
         ("agent", "/usr/bin/agent", ["reference:/usr/bin/agent"]),
