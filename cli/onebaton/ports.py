@@ -106,7 +106,7 @@ class Platform(Protocol):
         """The version of Terraform's state; ``None`` before the first node."""
 
     def isolate_new_nodes(self, archive: bytes) -> None:
-        """From now on, new containers get no volumes, and have these files when they first boot."""
+        """Create containers without volumes, and with these files in place at their first boot."""
 
     def guard_removals(self, guard: Callable[[Sequence[Node]], None]) -> None:
         """Before it destroys or replaces nodes, :meth:`apply` calls ``guard``, which may refuse."""

@@ -16,7 +16,7 @@ from onebaton.cloud.checks import (
     passed,
     without_local_files,
 )
-from onebaton.cloud.exposure import CONNECT_S, OPEN, knock
+from onebaton.cloud.exposure import CONNECT_S
 from onebaton.cloud.guard import Cloud, Findings, Generations
 from onebaton.cloud.monitors import read_monitors
 from onebaton.cloud.old_servers import OldServers
@@ -31,6 +31,7 @@ from onebaton.model.finding import Finding, Verdict
 from onebaton.model.node import SshTarget
 from onebaton.model.survey import CloudSurvey, Logins
 from onebaton.model.world import Member, World
+from onebaton.node.access.reachability import OPEN, knock
 from onebaton.node.inspection.listening import OPENNEBULA_UNITS, is_operator_port, is_stable
 from onebaton.parallel import map_limited, on_all
 from onebaton.plural import plural

@@ -1,6 +1,5 @@
 """Compares which TCP ports of the old leader and of the new nodes other machines can reach."""
 
-import socket
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -11,13 +10,11 @@ from onebaton.cloud.checks import make_failure
 from onebaton.cloud.probe import Probe
 from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
-from onebaton.node.access.reachability import is_own_address
+from onebaton.node.access.reachability import FILTERED, OPEN, REFUSED, is_own_address, knock
 from onebaton.parallel import in_background, map_limited
 
 CONNECT_S = 2.0
 CONTROL_MACHINE = "the control machine"
-#: As ``knock.sh`` prints them. A refusal comes from a closed port, or from a firewall.
-OPEN, REFUSED, FILTERED = "orf"
 #: A hypervisor's answer is one short line.
 MAX_PORTS = 40
 
@@ -53,14 +50,6 @@ class Reach:
             for (address, port), state in states.items():
                 if address == new:
                     yield witness, port, states[old, port], state
-
-
-def knock(place: Place, timeout_s: float) -> str:
-    try:
-        socket.create_connection(place, timeout_s).close()
-    except OSError as error:
-        return REFUSED if isinstance(error, ConnectionRefusedError) else FILTERED
-    return OPEN
 
 
 def find_reach(

@@ -62,7 +62,7 @@ def find_firewall(scan: Scan) -> Item | None:
     doubt = f"rules with {name_some(skipped, 6)} are not taken over" * bool(skipped)
     if entries == ["all"]:
         return replace(item, fate="dropped", doubt=f"{doubt}, so all are open") if doubt else None
-    # Programs on the machine have used the loopback so far, and an old server needs Raft's ports.
+    # The old machine needs Raft's ports, and its programs all that its loopback offers.
     own = f"all from {scan.address}"
     return replace(item, doubt=doubt, value="\n".join(entries), entry=("firewall", (*entries, own)))
 

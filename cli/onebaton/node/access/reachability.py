@@ -8,6 +8,17 @@ from onebaton import shell
 from onebaton.model.node import SshTarget
 from onebaton.node.access.ssh import Ssh
 
+#: As ``cloud/knock.sh`` prints them. A refusal comes from a closed port, or from a firewall.
+OPEN, REFUSED, FILTERED = "orf"
+
+
+def knock(place: tuple[str, int], timeout_s: float) -> str:
+    try:
+        socket.create_connection(place, timeout_s).close()
+    except OSError as error:
+        return REFUSED if isinstance(error, ConnectionRefusedError) else FILTERED
+    return OPEN
+
 
 def is_own_address(address: str) -> bool:
     with contextlib.suppress(OSError), socket.socket() as unused:

@@ -11,7 +11,7 @@ from onebaton.config.schema import UplinkConfig
 from onebaton.errors import RefusedError
 from onebaton.model.finding import Finding
 from onebaton.model.hosts import Requirement
-from onebaton.node.access.reachability import find_reachable, is_own_address
+from onebaton.node.access.reachability import REFUSED, find_reachable, is_own_address, knock
 from onebaton.node.access.ssh import SHORT_TIMEOUT_S, Ssh
 from onebaton.parallel import has_ended, in_background
 from onebaton.platform.podman_hosts.machine import HostedMachine
@@ -92,15 +92,7 @@ def _choose_witness(
     """A machine other than the host, and its attempt to connect; no name if there is none."""
     place = machine.spec.address, port
     if not all(is_own_address(str(address.ip)) for address in machine.facts.addresses):
-        return "this machine", partial(_is_refused, place)
+        return "this machine", lambda: knock(place, 0.7) == REFUSED
     other = next((name for name in machine.settings.hosts if name != host), "")
     ask = partial(find_reachable, ssh, target_of(other), [place], connect_timeout_s=1)
     return other, lambda: bool(other and ask(timeout_s=SHORT_TIMEOUT_S))
-
-
-def _is_refused(place: tuple[str, int]) -> bool:
-    try:
-        socket.create_connection(place, timeout=0.7).close()
-    except OSError as error:
-        return isinstance(error, ConnectionRefusedError)
-    return False
