@@ -1,5 +1,6 @@
 """Terraform and its AWS provider for real, EC2 on loopback: what is made, lost, locked."""
 
+import itertools
 import json
 import threading
 import time
@@ -10,6 +11,7 @@ import pytest
 from moto.ec2.models.instances import InstanceBackend
 from tests.contract.aws_lab import BOUNDARY, HOST_KEY, STATE, SUBNETS, AwsLab, aws_lab
 from tests.contract.objectstore import BUCKET
+from tests.integration.aws_calls import action_of
 
 from onebaton.errors import ConfigError, DeadlineError, LockedError, RefusedError, UnavailableError
 from onebaton.model.node import NodeState
@@ -64,21 +66,29 @@ def test_two_runs_at_once_and_only_one_has_the_state(lab: AwsLab):
         except BaseException as error:  # noqa: BLE001 - told of below
             failed.append(error)
 
+    is_creating, may_create = threading.Event(), threading.Event()
+
+    def hold_machines(app, environ, start):
+        if action_of(environ) == "ec2:RunInstances":
+            is_creating.set()
+            may_create.wait(300)
+        return app(environ, start)
+
     other = lab.new_platform(folder="elsewhere")
     assert len(other.pending(desired)) == 2
+    lab.cloud.store.faults = itertools.repeat(hold_machines)
     thread = threading.Thread(target=first)
     thread.start()
     try:
-        # From the first thing that is made on, the first run goes on for 15 s: the provider waits
-        # for the role to be known everywhere, and for machines to start.
-        while not lab.leftovers():
+        while not is_creating.wait(0.1):
             assert thread.is_alive(), failed
-            time.sleep(0.1)
         assert LOCK in keys(lab)
         with pytest.raises(LockedError) as caught:
             other.apply(desired)
     finally:
+        may_create.set()
         thread.join()
+        lab.cloud.store.faults = iter(())
     assert not failed, [(error, getattr(error, "details", ())) for error in failed]
     assert any(line.startswith("ID:") for line in caught.value.details)
     assert "force-unlock" in (caught.value.resolution or "")
