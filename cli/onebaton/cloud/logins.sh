@@ -18,5 +18,6 @@ cheap="-o KexAlgorithms=^curve25519-sha256"
 # shellcheck disable=SC2086 # a list of words
 if ssh -G $cheap localhost &>/dev/null; then options+=" $cheap"; fi
 
-as_driver "REMOTE=$remote" "OPTIONS=$options" "DEADLINE_S=$deadline_s" \
+# ssh keeps no order between its two streams, so they are merged on the other machine.
+as_driver "REMOTE=exec 2>&1; $remote" "OPTIONS=$options" "DEADLINE_S=$deadline_s" \
   xargs -r -d '\n' -n 1 -P "$at_once" bash -c "$log_in" log_in
