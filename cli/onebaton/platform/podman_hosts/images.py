@@ -4,7 +4,7 @@ import contextlib
 import os
 import shlex
 import tempfile
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -16,6 +16,7 @@ from onebaton.model.node import SshTarget
 from onebaton.node.access.script_errors import explain_failure
 from onebaton.node.access.ssh import Ssh
 from onebaton.parallel import has_ended, in_background, on_all, on_each
+from onebaton.platform.podman_hosts.layers import Delta
 from onebaton.platform.podman_hosts.survey import target_of
 from onebaton.platform.podman_images import IMPORT_TIMEOUT_S, Podman
 from onebaton.ports import Reporter
@@ -49,7 +50,7 @@ class HostImages:
     def send(
         self, name: str, digest: str, hosts: Iterable[str], holder: SshTarget | None = None
     ) -> None:
-        """Send an image to those of the hosts that lack it; ``digest`` is its id.
+        """Send each host the layers of an image that it lacks; ``digest`` is its id.
 
         :param holder: the host to take it from, if this machine lacks it.
         """
@@ -66,17 +67,25 @@ class HostImages:
         with tempfile.TemporaryFile(dir="/var/tmp") as file:
             archive = Path(f"/proc/{os.getpid()}/fd/{file.fileno()}")
             self._save(digest.removeprefix("sha256:"), holder, archive)
-            size = archive.stat().st_size
-            load = partial(self._load, archive, digest, sent.__setitem__)
+            deltas = on_all([*sent], partial(self._find_delta, archive))
+            sizes = {host: delta.size for host, delta in deltas.items()}
+            size = max(sizes.values())
+            load = partial(self._load, deltas, digest, sent.__setitem__)
             with in_background(partial(on_all, [*sent], load)) as running:
                 while not has_ended(running, timeout_s=1):
                     states = ", ".join(
-                        f"{host.name} {f'{done / size:.0%}' if done < size else 'unpacking'}"
+                        f"{host.name} "
+                        + (f"{done / sizes[host]:.0%}" if done < sizes[host] else "unpacking")
                         for host, done in sent.items()
                     )
                     self.reporter.progress(f"sending the image ({size >> 20} MiB): {states}")
             running.result()
         self.reporter.note(f"sent {short_name(name)} to {', '.join(host.name for host in sent)}")
+
+    def _find_delta(self, archive: Path, host: SshTarget) -> Delta:
+        script = shell.script("platform/podman_hosts/list_layers.sh")
+        lines = self.ssh.run(host, script, what="listing the images' layers").stdout.splitlines()
+        return Delta.of(archive, map(str.split, lines))
 
     def _save(self, image: str, holder: SshTarget | None, archive: Path) -> None:
         timeout_s = TRANSFER_TIMEOUT_S * self.ssh.deadline_factor
@@ -97,7 +106,11 @@ class HostImages:
             pipe.finish(timeout_s=timeout_s, what=what)
 
     def _load(
-        self, archive: Path, digest: str, report: Callable[[SshTarget, int], None], host: SshTarget
+        self,
+        deltas: Mapping[SshTarget, Delta],
+        digest: str,
+        report: Callable[[SshTarget, int], None],
+        host: SshTarget,
     ) -> None:
         script = shell.script(
             "platform/podman_hosts/load_image.sh",
@@ -106,10 +119,11 @@ class HostImages:
         )
         what, timeout_s = "loading the image", TRANSFER_TIMEOUT_S * self.ssh.deadline_factor
         with self.ssh.pipe(host, script, stdin=True, timeout_s=timeout_s) as pipe:
-            with archive.open("rb") as file, contextlib.suppress(BrokenPipeError):
-                while chunk := file.read(1 << 20):
+            done = 0
+            with contextlib.suppress(BrokenPipeError):
+                for chunk in deltas[host].read():
                     pipe.stdin.write(chunk)
-                    report(host, file.tell())
+                    report(host, done := done + len(chunk))
             try:
                 pipe.finish(timeout_s=timeout_s, what=f"{what} on {host.name}")
             except process.ProgramError as error:
