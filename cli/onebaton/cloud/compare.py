@@ -1,7 +1,7 @@
 """Compares new nodes with the old leader, and verifies the cloud under a new one."""
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import compress, filterfalse
 
@@ -19,7 +19,7 @@ from onebaton.cloud.checks import (
 from onebaton.cloud.exposure import CONNECT_S
 from onebaton.cloud.guard import Cloud, Findings, Generations
 from onebaton.cloud.monitors import read_monitors
-from onebaton.cloud.old_servers import OldServers
+from onebaton.cloud.old_servers import Checked, OldServers
 from onebaton.cloud.probe import LOCALHOST, Probe, Services, Targets, choose_reverse_logins
 from onebaton.cloud.sites import Answer, ask_sites, compare_sites, port_of
 from onebaton.cloud.surface import EVERYWHERE, Surface
@@ -65,6 +65,7 @@ class SshCloud(Cloud):
     probe: Probe
     api: OneZone
     accepted: Collection[str]
+    _on_old_servers: Checked = field(default_factory=dict)
 
     def compare(
         self, ctx: StepContext, world: World, nodes: Sequence[SshTarget]
@@ -168,7 +169,9 @@ class SshCloud(Cloud):
                 monitors, problem = read_monitors(self.api, generations.endpoint), ""
             except OnebatonError as error:
                 problem = error.message
-        servers = OldServers(self.probe, generations, monitors, self._is_required)
+        servers = OldServers(
+            self.probe, generations, monitors, self._is_required, self._on_old_servers
+        )
         found = servers.check(partial(clock.sleep, PAUSE_S))
         if not problem:
             return found

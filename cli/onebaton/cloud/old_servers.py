@@ -6,7 +6,7 @@ database says what the cloud depends on, and the old one what it depended on at 
 
 import re
 from collections.abc import Callable, Collection, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from onebaton.cloud.checks import Key, Result, confirmed, find_failures, make_failure, passed
 from onebaton.cloud.guard import Findings, Generations
@@ -35,18 +35,30 @@ _REMEDIES = {
 _NO_KEY = re.compile(r"Permission denied \(|Host key verification failed")
 
 
+Definitions = frozenset[tuple[str, str]]
+#: Results by machine, and by what was checked.
+Checked = dict[tuple[SshTarget, Definitions], dict[Key, Result]]
+
+
+def _define(targets: Targets) -> Definitions:
+    return frozenset(
+        (
+            *(
+                (f"{kind}:{name}", "")
+                for name in targets.hypervisors
+                for kind in ("hypervisor", "way-back")
+            ),
+            *((f"bridge:{name}", "") for name in targets.bridges),
+            *((f"datastore:{oid}", path) for oid, path in targets.datastores.items()),
+            *((f"datastore-driver:{oid}", "") for oid in targets.datastore_ids),
+            *((f"hook:{name}", command) for name, command in targets.hooks.items()),
+        )
+    )
+
+
 def list_added(now: Targets, at_cut: Targets) -> set[str]:
     """The items that were added or redefined since the cut."""
-
-    def define(targets: Targets) -> Iterator[tuple[str, str]]:
-        for name in targets.hypervisors:
-            yield from ((f"hypervisor:{name}", ""), (f"way-back:{name}", ""))
-        yield from ((f"bridge:{name}", "") for name in targets.bridges)
-        yield from ((f"datastore:{oid}", path) for oid, path in targets.datastores.items())
-        yield from ((f"datastore-driver:{oid}", "") for oid in targets.datastore_ids)
-        yield from ((f"hook:{name}", command) for name, command in targets.hooks.items())
-
-    return {item for item, _ in {*define(now)} - {*define(at_cut)}}
+    return {item for item, _ in _define(now) - _define(at_cut)}
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,12 +67,15 @@ class OldServers:
     generations: Generations
     monitors: Sequence[Monitor]
     is_required: Callable[[str], bool]
+    #: Of this run. Logins, drivers and hooks are checked again only if users have changed any.
+    checked: Checked = field(default_factory=dict)
 
     def check(self, pause: Callable[[], None]) -> Findings:
         """A failure blocks only if it recurs. Raises an error if the new node cannot be checked."""
         found = self._check_once()
         if failures := [one for one in found if one.blocks]:
             pause()
+            self.checked.clear()
             found = self._check_once()
             failures = confirmed(failures, (one for one in found if one.blocks))
         return Findings((*failures,), tolerated=tuple(one for one in found if not one.blocks))
@@ -105,16 +120,19 @@ class OldServers:
     def _run_checks(
         self, host: SshTarget, targets: Targets, back: Sequence[str], hostname: str
     ) -> dict[Key, Result]:
+        if (key := (host, _define(targets))) in self.checked:
+            return self.checked[key]
         probe, services = self.probe, self.probe.read_services(host)
         logins = probe.check_logins(host, targets, services)
         reached = [name for name in back if logins[f"hypervisor:{name}", ""].status == "ok"]
         # These checks would demand the files on the new leader's own disk too.
         without_files = replace(targets, datastores={}, images={})
-        return {
+        self.checked[key] = {
             **logins,
             **probe.check_reverse_logins(host, reached, services, leader_name=hostname),
             **probe.check_local(host, without_files, self.generations.servers),
         }
+        return self.checked[key]
 
     def _judge(self, failure: Finding, added: Collection[str], *, has_led: bool) -> Finding:
         """It blocks unless it may have failed before the cut. Only the leader's past is known."""

@@ -71,6 +71,16 @@ def test_an_item_of_the_cut_blocks_only_where_it_is_known_to_have_worked(case):
     assert machines.check(passed=[(case[0], "")]) == [[leader], [follower]]
 
 
+def test_a_run_checks_logins_again_only_after_users_have_added_something():
+    machines, generations = Machines(HOST), Generations(NEW, OLD, frozenset(), frozenset(), None)
+    cloud, clock = SshCloud(Probe(machines, cluster_config()), None, ()), SimpleNamespace(sleep=str)
+    for failing in (set(), {*OLD}):
+        machines.failing = failing
+        assert not cloud.check_old_servers(generations, clock).failures
+    machines.row += f"\n{HOOK[1]}"
+    assert cloud.check_old_servers(generations, clock).failures
+
+
 def test_the_old_leader_must_see_the_files_of_every_shared_datastore():
     assert Machines(STORE, at_cut=STORE[1]).check()[0] == [("datastore:9", "leader")]
 
