@@ -86,6 +86,15 @@ class Row:
                 raise ValueError(f"its {column} is not XML") from None
         return self._parsed[column]
 
+    def has_same_xml(self, other: "Row", column: str) -> bool:
+        """Apart from indentation. Most rows have, and this is much faster than :meth:`flatten`."""
+        if column not in _XML_COLUMNS:
+            return False
+        try:
+            return _outline(self._parse(column)) == _outline(other._parse(column))
+        except ValueError:
+            return False
+
     def flatten(self, column: str) -> dict[str, list[str]]:
         """The values in a column by their paths, without what is only a matter of formatting."""
         if column in _XML_COLUMNS:
@@ -112,7 +121,7 @@ def list_differences(one: Row | None, other: Row | None) -> list[str]:
         return [] if one is other else [""]
     paths = []
     for column in one.values:
-        if one.values[column] != other.values.get(column):
+        if one.values[column] != other.values.get(column) and not one.has_same_xml(other, column):
             left, right = one.flatten(column), other.flatten(column)
             paths += [path for path in left | right if left.get(path) != right.get(path)]
     return paths
@@ -138,6 +147,11 @@ def put(root: Element, path: str, value: str | int) -> None:
     if (root.text or "") != str(value):
         is_plain = isinstance(value, int) or "]]>" in value
         root.text = str(value) if is_plain else etree.CDATA(str(value))
+
+
+def _outline(root: Element) -> list[tuple[object, int | str]]:
+    """Each element with the number of its children, or else its text."""
+    return [(element.tag, len(element) or element.text or "") for element in root.iter()]
 
 
 def _serialise(root: Element) -> str:

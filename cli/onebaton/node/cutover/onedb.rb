@@ -1,4 +1,4 @@
-# Loaded into onedb before its own code.
+# Loaded into onedb before its own code, and after known_encodings.rb.
 
 # Migrators write the current time into rows. With one time for a whole run of onebaton, all copies
 # of a database are migrated to the same bytes, and can be compared.
@@ -58,19 +58,6 @@ module LabelIndex
   end
 end
 
-# onedb asks the server for a table's character set once for each row, which takes longer than
-# migrating the row. A table gets another one only when it is created again.
-module KnownEncodings
-  def get_table_enconding(table)
-    (@known_encodings ||= {}).fetch(table) { @known_encodings[table] = super }
-  end
-
-  def create_table(*)
-    @known_encodings = nil
-    super
-  end
-end
-
 # onedb drops its indexes first and creates them last. Of a batch, only the rows are used.
 module KeptIndexes
   def delete_idx(*)
@@ -95,13 +82,6 @@ if ENV['ONEBATON_MODE'] == 'beside'
         super
       end
     end)
-  end
-end
-
-# This check creates no table.
-if ARGV.first(2) == %w[fsck --dry]
-  module OneDBFsck
-    prepend KnownEncodings
   end
 end
 

@@ -46,6 +46,7 @@ export ONE_DB_PASSWORD ONE_XMLRPC=$endpoint
 out=$(mktemp)
 trap 'rm -f "$out" "$out.peak" "$out.rb"' EXIT
 (umask 022; set -C; cat > "$out.rb") <<'RUBY'
+source known_encodings.rb
 source onedb.rb
 source floating_leases.rb
 RUBY
