@@ -70,6 +70,23 @@ def in_background(call: Callable[[], T]) -> Iterator[Future[T]]:
         yield pool.submit(call)
 
 
+@contextmanager
+def repeating(call: Callable[[], bool], *, pause_s: float) -> Iterator[None]:
+    """During the block, call after each pause until it returns ``False``. The end awaits a call."""
+    has_left = threading.Event()
+
+    def repeat() -> None:
+        while not has_left.wait(pause_s) and call():
+            pass
+
+    with in_background(repeat) as running:
+        try:
+            yield
+        finally:
+            has_left.set()
+    running.result()
+
+
 def has_ended(call: Running[T], *, timeout_s: float) -> bool:
     return bool(wait([call], timeout_s).done)
 

@@ -276,6 +276,13 @@ class FrontEndService(Protocol):
             this list in memory; its database gets another list, without voting peers.
         """
 
+    def start_held(self, host: SshTarget, *, leads: bool, serving: Sequence[str]) -> None:
+        """Begin to start a waiting server of a zone that is stopped; it never admits itself.
+
+        :param leads: it stands for election as soon as ``AutoRestart.decide`` releases it.
+        :param serving: the other generation's addresses, which its machine can still call.
+        """
+
     def wait_admissible(
         self, host: SshTarget, *, timeout_s: float, meanwhile: Callable[[], object] = lambda: None
     ) -> None:
@@ -487,10 +494,11 @@ class Copies(Protocol):
     shipping the log; the *migrated* one has the configured name, and the next ``oned`` serves it.
     """
 
-    def begin(self, host: SshTarget, *, timeout_s: float) -> OnedbRun:
+    def begin(self, *hosts: SshTarget, timeout_s: float) -> OnedbRun:
         """Set the seeded database aside as the replica, copy it, and migrate the whole copy.
 
-        An interrupted call starts over.
+        Of nodes with equal seeds, one runs the migrator, and the others load its result. An
+        interrupted call starts over.
 
         :raises RefusedError: if ``oned`` runs there, there is no complete seed, or the node was
             released and may hold writes of its own.
@@ -510,6 +518,11 @@ class Copies(Protocol):
         :raises StepFailedError: if the migrator fails, or drops rows that were not accepted, or a
             record cannot be replayed.
         """
+
+    def keeping_in_sync(
+        self, source: SshTarget, hosts: Sequence[SshTarget], *, timeout_s: float
+    ) -> AbstractContextManager[None]:
+        """:meth:`follow` now and then during the block. An error ends that, with a warning."""
 
     def prime(
         self, source: SshTarget, host: SshTarget, *, timeout_s: float
@@ -632,24 +645,34 @@ class SingleFrontEnd(Protocol):
 
 
 class AutoRestart(Protocol):
-    """If the run that cuts over dies, one generation resumes service automatically.
+    """If the run of a cut-over or a rollback dies, one generation resumes service automatically.
 
-    The new node decides which: by its release or start, or by an old server that asks before that.
+    The next leader's machine decides which: by its release, or by a server that asks before that.
     """
 
     def open_decision(self, host: SshTarget) -> str:
-        """Forget earlier decisions on this new node; returns its ssh host keys."""
+        """Forget earlier decisions on the next leader's machine; returns its ssh host keys."""
 
     def arm_auto_restart(
-        self, old: SshTarget, new: SshTarget, *, host_keys: str, after_s: float
+        self,
+        host: SshTarget,
+        successor: SshTarget,
+        *,
+        host_keys: str,
+        after_s: float,
+        is_incoming: bool = False,
     ) -> bool:
-        """Schedule an old server's restart, unless the new one was released by then.
+        """Schedule a server's start, unless the successor was released by then.
 
-        :returns: whether the old server can ask the new node; if not, it will not start again.
+        :param is_incoming: it is of the successor's generation, and starts only after a release.
+        :returns: whether it can ask the successor; if not, it will not start.
         """
 
-    def cancel_auto_restart(self, old: SshTarget) -> None:
-        """Undo :meth:`arm_auto_restart`: the old server will not start by itself."""
+    def cancel_auto_restart(self, host: SshTarget) -> None:
+        """Undo :meth:`arm_auto_restart`: this server will not start by itself."""
+
+    def decide(self, host: SshTarget, *, release: bool) -> bool:
+        """Release this successor, or give it up. The first decision counts, and is returned."""
 
     def give_up(self, host: SshTarget) -> None:
         """Allow the old servers to restart: this node's server is stopped permanently."""

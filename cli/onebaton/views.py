@@ -281,3 +281,4 @@ class RollbackView:
     obstacles: tuple[ObstacleRow, ...]
     warnings: tuple[ObstacleRow, ...] = ()
     not_proved: tuple[ObstacleRow, ...] = ()
+    duration_s: float | None = None

@@ -61,6 +61,7 @@ CALLS: dict[str, Callable[[FrontEnds, SshTarget], object]] = {
     "unreached": lambda port, host: port.unreached(host, host, PORTS),
     "start": lambda port, host: port.service.start(host, timeout_s=TIMEOUT_S),
     "start_waiting": lambda port, host: port.service.start_waiting(host, ANY, term=1),
+    "start_held": lambda port, host: port.service.start_held(host, leads=False, serving=()),
     "wait_admissible": lambda port, host: port.service.wait_admissible(host, timeout_s=TIMEOUT_S),
     "admit": lambda port, host: port.service.admit(host, term=1),
     "restart_alone": lambda port, host: port.service.restart_alone(host, ANY),

@@ -64,6 +64,7 @@ CALLS: dict[str, Callable[[CutoverPorts, SshTarget], object]] = {
     "track_changes": lambda port, host: port.track_changes(host, is_on=False),
     "move_monitoring": lambda port, host: port.move_monitoring(host),
     "open_decision": lambda port, host: port.open_decision(host),
+    "decide": lambda port, host: port.decide(host, release=False),
     "arm_auto_restart": lambda port, host: port.arm_auto_restart(
         host, host, host_keys="", after_s=600
     ),

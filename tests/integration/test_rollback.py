@@ -144,12 +144,14 @@ def test_converted_writes_are_served_and_can_be_put_back(lab, reversal, sides):
         # The log no longer shows these writes.
         ask(lab, new, f"DELETE FROM logdb WHERE log_index < {lab.raft(new)['LOG_INDEX']}")  # noqa: S608 - a number
         converting.follow(new, timeout_s=60)
+        assert read_old(lab) == before
+        converting.activate()
         last = call(lab, new, "template.allocate", f"<T><NAME>last</NAME><A>{TEXT}</A></T>")
         call(lab, new, "vm.action", "terminate", 0)
         lab.frontends.service.stop(new, mask=True, timeout_s=60)
         converting.follow(new, timeout_s=60)
-        assert read_old(lab) == before
-        converting.activate(new)
+        converting.copy_secrets(new)
+        assert not converting.has_new_settings()
 
     start(lab, old)
     assert TEXT in call(lab, old, "template.info", last)

@@ -16,13 +16,14 @@ from tests.simulation.playing_hosts import play_hosts
 from onebaton.cloud.checks import make_failure
 from onebaton.cloud.guard import Findings
 from onebaton.config.schema import StagesConfig
-from onebaton.cutover.duration import UPGRADE
+from onebaton.cutover.duration import CHECKS_S, TYPICAL_S, UPGRADE
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.hypervisors.model import Inspection
 from onebaton.hypervisors.record import Records
 from onebaton.model.finding import BlockedError
 from onebaton.options import HostRequest
 from onebaton.usecases.plan import show_plan
+from onebaton.usecases.rollback_check import check_rollback
 from onebaton.views import PartRow
 
 OLD, NEW = "6.10.0", "7.4.0"
@@ -56,8 +57,9 @@ def test_each_cluster_and_system_has_a_canary_before_the_waves():
     hosts.hosts[5].cluster_id, hosts.hosts[6].system = 1, "almalinux 9.4"
     waves = [step.partition(":")[2] for step in tool.upgrade_hosts()]
     assert (waves, hosts.most_disabled) == (["0", "5", "6", "1,2,3", "4,7"], 3)
-    order = ["disable", "canary", "install", "libvirt", "copy", "agent", "canary", "enable"]
-    assert hosts.of_all("changes") == [order] * 8
+    order = ["install", "libvirt", "copy", "agent", "canary", "enable"]
+    first, *later = hosts.of_all("changes")
+    assert (first, later) == (["disable", "canary", *order], [["canary", "disable", *order]] * 7)
     assert (hosts.of_all("packages"), hosts.of_all("drivers")) == ([NEW] * 8, [OLD] * 8)
     assert tool.upgrade_hosts() == []
 
@@ -81,14 +83,17 @@ def test_the_plan_warns_once_of_a_datastore_s_only_bridge():
     assert "kvm2" in warning
 
 
-def test_the_estimated_duration_has_the_rehearsal_s_parts_and_no_waves():
+def test_the_estimated_duration_has_the_rehearsal_s_parts_and_the_waves():
     def estimate(count: int, upgrade_s: float) -> float:
         goal = cutover.goal_of()
         rehearsal = replace(goal.cut.rehearsal, parts=(PartRow(UPGRADE, upgrade_s),))
         tool, _ = make(count, goal=replace(goal, cut=replace(goal.cut, rehearsal=rehearsal)))
         return show_plan(tool._context()).duration_s
 
-    assert estimate(1, 10.0) == estimate(30, 10.0) == estimate(1, 510.0) - 500
+    assert estimate(1, 10.0) == estimate(1, 510.0) - 500
+    # A canary, then ten at a time.
+    more_s = 3 * (TYPICAL_S["hypervisors"] + TYPICAL_S["drivers"])
+    assert estimate(30, 10.0) == estimate(1, 10.0) + more_s
 
 
 def test_a_resumed_run_checks_its_new_nodes_between_the_waves_and_the_cut():
@@ -171,7 +176,8 @@ def test_a_failed_canary_stops_the_rollout_before_the_cut_whatever_the_limit(fau
     hosts.hosts[0].faults = {fault}
     for _ in range(2):
         assert named in failure(tool.roll)
-        assert (hosts.hosts[0].state, hosts.of_all("changes")[1:]) == ("disabled", [[]] * 3)
+        assert hosts.hosts[0].state == "disabled"
+        assert hosts.of_all("changes")[1:] == [["canary"]] * 3
         assert tool.cluster.cutover_note.record is None
     hosts.hosts[0].faults.clear()
     tool.roll()
@@ -261,7 +267,8 @@ def test_an_unreachable_host_is_listed_and_caught_up(moment):
     tool, hosts = make()
     let_happen(tool.cluster, moment, switch_off) if moment else switch_off()
     tool.roll()
-    assert (hosts.hosts[2].changes, "kvm2 (unreachable)" in tool.report.alert) == ([], True)
+    assert {*hosts.hosts[2].changes} <= {"canary"}
+    assert "kvm2 (unreachable)" in tool.report.alert
     assert any(note.startswith("not upgraded: kvm2") for note in tool.report.notes)
     hosts.hosts[2].up_at = 0
     assert (tool.roll(), tool.report.alert) == (["hypervisors:2"], "")
@@ -367,6 +374,49 @@ def test_packages_come_before_the_leader_changes_and_drivers_after_it(goal, chan
     assert (kinds[at - 2 : at], kinds[-2:]) == (["hypervisors"] * 2, ["drivers"] * 2)
     assert {*hosts.of_all("libvirt"), *hosts.of_all("agent")} == {tool.desired.image.version}
     assert (tool.report.alert, tool.roll()) == ("", [])
+
+
+def test_a_canary_that_has_passed_is_not_repeated_before_the_drivers():
+    tool, hosts = make(2)
+    tool.roll()
+    assert [changes.count("canary") for changes in hosts.of_all("changes")] == [3, 3]
+
+
+def test_a_canary_that_failed_ahead_of_its_wave_excuses_nothing():
+    tool, hosts = make(2)
+    host = hosts.hosts[1]
+    host.faults = {"bridge"}
+    let_happen(tool.cluster, "after enable kvm0", lambda: setattr(host, "faults", {"canary"}))
+    assert "kvm1: deploy of VM 99" in failure(tool.upgrade_hosts)
+
+
+def test_the_copies_follow_the_zone_during_the_waves():
+    tool, hosts = make(2)
+    cluster, lags = tool.cluster, []
+
+    def note_lag(_world) -> None:
+        replicas = (one.replica for one in cluster.machines.values() if one.replica)
+        if hosts.of_all("packages") == [NEW] * 2 and cluster.leader.version == OLD:
+            lags.extend(during_waves[0] - replica.applied for replica in replicas)
+
+    def write() -> None:
+        cluster.clock.sleep(5.0)
+        during_waves.append(cluster.leader.database.applied)
+
+    during_waves, hosts.meanwhile = [], note_lag
+    let_happen(cluster, "after install kvm1", write)
+    tool.roll()
+    assert max(lags) <= 0
+
+
+def test_the_check_of_a_rollback_estimates_its_duration_with_the_waves():
+    def estimate(count: int) -> float:
+        tool, _ = make(count)
+        for command in (tool.roll, tool.rollback, tool.roll):
+            command()
+        return check_rollback(tool._context())[0].duration_s
+
+    assert CHECKS_S < estimate(1) < estimate(12)
 
 
 def test_no_host_changes_before_the_cut_is_approved_and_its_window_open():

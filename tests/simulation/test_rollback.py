@@ -173,11 +173,11 @@ def test_a_rollback_that_was_begun_is_not_mixed_with_a_rollout() -> None:
     cluster = zone(goal)
     Tool(cluster, goal).roll()
     accept_loss(cluster)
-    assert let_die(cluster, Tool(cluster, goal).rollback, "before start z-a1")
+    assert let_die(cluster, Tool(cluster, goal).rollback, "before decide z-a2")
     with pytest.raises(OnebatonError) as error:
         Tool(cluster, goal).roll()
     assert "onebaton rollback" in " ".join([*error.value.details, str(error.value.resolution)])
-    assert not cluster.raft.oneds
+    assert all(oned.is_locked for oned in cluster.raft.oneds.values())
     Tool(cluster, goal).rollback()
     assert_served_by_the_old(cluster)
 

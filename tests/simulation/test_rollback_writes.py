@@ -23,6 +23,7 @@ from onebaton.errors import RefusedError, StepFailedError, UnavailableError
 from onebaton.model.cutover import CutoverState
 from onebaton.model.finding import BlockedError
 from onebaton.model.losses import AcceptedLosses
+from onebaton.node.service.service import HELD_S
 from onebaton.rollback.refusals import unknown_releases
 
 GOAL = goal_of()
@@ -40,6 +41,11 @@ def cluster() -> SimulatedCluster:
 def write_vm(cluster: SimulatedCluster, value: str) -> None:
     for name in new_names(cluster):
         cluster.machines[name].database.tables["vm_pool"] = {"7": value}
+
+
+def leave_alone(cluster: SimulatedCluster, seconds: int) -> None:
+    for _ in range(seconds):
+        cluster.clock.sleep(1.0)
 
 
 def read_old(cluster: SimulatedCluster) -> list:
@@ -60,6 +66,77 @@ def test_it_may_die_before_and_after_each_change(cluster):
         Tool(killed, GOAL).rollback()
         assert_served_by_the_old(killed)
         assert killed.reversal.dumps.keys() == {*old_names(killed)}, what
+
+
+def test_the_old_servers_start_before_the_downtime(cluster):
+    cluster.start_s = lambda: 20.0
+    Tool(cluster, GOAL).rollback()
+    assert_served_by_the_old(cluster)
+    assert cluster.longest_gap_s < 5.0
+
+
+@pytest.mark.parametrize("without_nftables", [set(), {"z-a3"}])
+def test_a_run_that_dies_and_is_not_repeated_leaves_one_generation_with_every_write(
+    cluster, without_nftables
+):
+    cluster.reversal.without_nftables, served = without_nftables, set()
+    for what, killed in moments(cluster, Tool(cluster, GOAL).rollback):
+        if all(machine.returns is None for machine in killed.machines.values()):
+            continue
+        leave_alone(killed, 90)
+        written = len(killed.acknowledged)
+        killed.clock.sleep(2.0)
+        assert len(killed.acknowledged) > written, what
+        assert {*killed.acknowledged} <= killed.leader.database.tables[TRAFFIC].keys(), what
+        served.add(killed.leader.machine in old_names(killed))
+        Tool(killed, GOAL).rollback()
+        assert_served_by_the_old(killed)
+    assert served == {False, True}
+
+
+def test_held_servers_of_a_dead_run_end_by_themselves(cluster):
+    assert let_die(cluster, Tool(cluster, GOAL).rollback, "after admit z-a3")
+    cluster.clock.sleep(HELD_S)
+    assert cluster.raft.oneds.keys() == {*new_names(cluster)}
+
+
+@pytest.mark.parametrize("name", ["z-a1", "z-a2"])
+def test_a_held_server_that_ends_in_the_downtime_is_started_again(cluster, name):
+    let_happen(cluster, "before decide z-a2", lambda: cluster.keeper.end(name))
+    Tool(cluster, GOAL).rollback()
+    assert_served_by_the_old(cluster)
+
+
+def test_a_stalled_run_cannot_release_once_the_new_servers_have_restarted(cluster):
+    before = read_old(cluster)
+    let_happen(cluster, "before decide z-a2", lambda: leave_alone(cluster, 90))
+    with pytest.raises(StepFailedError, match="not released within 40 s"):
+        Tool(cluster, GOAL).rollback()
+    assert_served_by_the_new(cluster, GOAL)
+    assert read_old(cluster) == before
+
+
+def test_nothing_is_undone_while_the_decision_cannot_be_read(cluster):
+    assert let_die(cluster, Tool(cluster, GOAL).rollback, "after decide z-a2")
+    cluster.kill("z-a2")
+    cluster.machines["z-a2"].reachable = False
+    with pytest.raises(RefusedError, match="only z-a2 knows"):
+        Tool(cluster, GOAL).rollback()
+    assert not {*new_names(cluster)} & cluster.raft.oneds.keys()
+
+
+def test_a_rollback_is_completed_if_the_released_leader_is_lost_after_it_has_served(cluster):
+    assert let_die(cluster, Tool(cluster, GOAL).rollback, "after decide z-a2")
+    leave_alone(cluster, 5)
+    cluster.kill("z-a2")
+    cluster.machines["z-a2"].reachable = cluster.machines["z-a2"].holds_vip = False
+    leave_alone(cluster, 30)
+    Tool(cluster, GOAL).rollback()
+    assert (cluster.leader.machine in old_names(cluster), cluster.cutover_note.record) == (
+        True,
+        None,
+    )
+    assert {*cluster.acknowledged} <= cluster.leader.database.tables[TRAFFIC].keys()
 
 
 def test_writes_of_a_cut_that_was_killed_after_its_release_are_kept():
@@ -114,6 +191,7 @@ def test_an_old_server_that_is_lost_in_the_exchange_is_put_back_later(cluster):
 def test_converted_databases_can_be_abandoned_until_they_serve(cluster):
     before = {*cluster.machines["z-a2"].database.tables[TRAFFIC]}
     accept_loss(cluster)
+    cluster.reversal.without_nftables = {"z-a1"}
     assert let_die(cluster, Tool(cluster, GOAL).rollback, "before start z-a1")
     Tool(cluster, GOAL).rollback(discard=True)
     assert_served_by_the_old(cluster)
@@ -178,7 +256,8 @@ def test_a_full_disk_is_refused_before_anything_is_copied(cluster):
 
 
 def test_the_new_generation_is_not_restarted_beside_an_old_server_that_was_started_by_hand(cluster):
-    assert let_die(cluster, Tool(cluster, GOAL).rollback, "before activate z-a2")
+    cluster.reversal.without_nftables = {"z-a1"}
+    assert let_die(cluster, Tool(cluster, GOAL).rollback, "before decide z-a2")
     cluster.frontends.start(cluster.platform.nodes()[0].host, timeout_s=60)
     with pytest.raises(RefusedError, match="z-a1 was started"):
         Tool(cluster, GOAL).rollback()

@@ -19,6 +19,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from typing import NoReturn
 
+from onebaton.cutover.auto_restart import arm_auto_restart
 from onebaton.cutover.method import CutMethod
 from onebaton.cutover.phase import CutFacts, Phase, is_released, phase_of
 from onebaton.cutover.single import remove_change_log
@@ -64,7 +65,9 @@ class Cut:
         ):
             self.method.files.require_little_left()
             require_leads(self.ctx, self.old.leader)
-            self.old.arm_auto_restart(self.new.host, after_s=self.downtime.limit_s)
+            arm_auto_restart(
+                self.ctx, self.new.host, outgoing=self.old.hosts, after_s=self.downtime.limit_s
+            )
             try:
                 look_again()
             except PostponedError:

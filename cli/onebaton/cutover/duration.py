@@ -1,30 +1,52 @@
-"""How long a rollout takes, from the parts of its rehearsal that do the same work."""
+"""The one estimate of how long steps take: for a plan, a running command and a rollback's check."""
 
-from onebaton.rollout.plan import Plan
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+
 from onebaton.views import RehearsalView
 
 #: How the names of these parts begin in stored rehearsals.
 NODE, SEED, UPGRADE = "one node of the new image", "seed from", "onedb upgrade of the copy"
-COPY, START = "copy beside the", "start of the next oned"
+COPY, START, FSCK = "copy beside the", "start of the next oned", "onedb fsck --dry of the copy"
+#: By kind of step, the parts of a rehearsal that do the same work.
 _PARTS = {
     "provision": (NODE,),
     "seed": (SEED,),
-    "prepare": (COPY, UPGRADE),
+    "prepare": (COPY, UPGRADE, COPY),
     "hold": (START,),
     "restart": (START,),
     "swap": (NODE, SEED, START),
+    "reinstate": (SEED, SEED, UPGRADE, FSCK, START, SEED),
 }
 #: Typical seconds of a step's observations and proofs, and of all checks of the cloud.
 STEP_S, CHECKS_S = 6.0, 60.0
+#: Of a wave of hypervisors, until a run has measured one.
+TYPICAL_S = {"hypervisors": 90.0, "drivers": 45.0}
 
 
-def estimate_duration(plan: Plan, rehearsal: RehearsalView | None) -> float | None:
-    if rehearsal is None or not rehearsal.parts or not plan.steps:
-        return None
-    seconds = CHECKS_S
-    for step in plan.steps:
-        names = _PARTS.get(step.kind, ())
-        seconds += STEP_S + sum(p.seconds for p in rehearsal.parts if p.what.startswith(names))
-        if step.restarts_zone and rehearsal.way is not None:
-            seconds += rehearsal.outage_s(rehearsal.way) or 0.0
-    return round(seconds)
+@dataclass(frozen=True, slots=True)
+class Durations:
+    """The rehearsal counts first, as it had today's database; then ``earlier`` runs, by kind."""
+
+    rehearsal: RehearsalView | None = None
+    earlier: Mapping[str, float] = field(default_factory=dict)
+
+    def estimate(self, step_ids: Sequence[str]) -> float | None:
+        """``None`` without steps, or if too little was measured."""
+        seconds = [self._of_kind(one.partition(":")[0]) for one in step_ids]
+        return sum(filter(None, seconds)) if seconds and None not in seconds else None
+
+    def estimate_command(self, step_ids: Sequence[str]) -> float | None:
+        seconds = self.estimate(step_ids)
+        return None if seconds is None else round(seconds + CHECKS_S)
+
+    def _of_kind(self, kind: str) -> float | None:
+        rehearsal, known_s = self.rehearsal, self.earlier.get(kind, TYPICAL_S.get(kind))
+        if rehearsal is None or not rehearsal.parts:
+            return known_s
+        if names := _PARTS.get(kind):
+            parts = (p for name in names for p in rehearsal.parts if p.what.startswith(name))
+            return STEP_S + sum(part.seconds for part in parts)
+        if kind == "cut-over" and rehearsal.way is not None:
+            return max(known_s or 0.0, STEP_S + (rehearsal.outage_s(rehearsal.way) or 0.0))
+        return known_s or STEP_S

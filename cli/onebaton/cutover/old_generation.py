@@ -72,25 +72,6 @@ class OldGeneration:
             self.ctx.role.require_all_applied(self.source)
         return ours.last_applied
 
-    def arm_auto_restart(self, new: SshTarget, *, after_s: float) -> None:
-        """Make them restart by themselves if this run dies before a new one may lead."""
-        ctx, old = self.ctx, self.hosts
-        on_all(old, ctx.auto_restart.cancel_auto_restart)
-        host_keys = ctx.auto_restart.open_decision(new)
-
-        def prepare(host: SshTarget) -> bool:
-            return ctx.auto_restart.arm_auto_restart(
-                host, new, host_keys=host_keys, after_s=after_s
-            )
-
-        for host, answer in on_each(old, prepare).items():
-            if answer is not True:
-                why = answer.message if answer else f"it cannot ask {new.name} over ssh as oneadmin"
-                ctx.reporter.warn(
-                    f"if this run dies in the cut-over, {host.name} stays down until the same "
-                    f"command is run again: {why}"
-                )
-
     def restore(self) -> None:
         """Start the old generation, and wait until it serves."""
         ctx, old = self.ctx, self.servers

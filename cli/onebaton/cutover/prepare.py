@@ -1,6 +1,7 @@
 """Before a cut-over: migrate copies of the zone ahead, and hold the next release on one of them."""
 
 from collections.abc import Sequence
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field, replace
 from functools import partial
 
@@ -60,18 +61,16 @@ class Prepare(Step):
         return with_facts(situation.world, self.targets, migrated)
 
     def apply(self, ctx: StepContext, world: World) -> None:
+        hosts = [host_named(world, name) for name in self.targets]
+        facts = on_all(hosts, ctx.frontends.facts)
+        if seeded := [host for host in hosts if stage_of(facts[host]) not in COMPLETE_STAGES]:
+            # This creates the database's user: the migrator needs it, and a seed lacks it.
+            on_all(seeded, lambda host: ctx.configure(host, SOLO_ID))
+            ctx.reporter.progress("copying the database, and onedb upgrade of the copy")
+            run = ctx.copies.begin(*seeded, timeout_s=ONEDB_TIMEOUT_S)
+            ctx.reporter.detail(f"premigrated in {run.seconds:.1f} s")
         source = host_named(world, self.source)
-
-        def prepare(host: SshTarget) -> None:
-            if stage_of(ctx.frontends.facts(host)) not in COMPLETE_STAGES:
-                # This creates the database's user: the migrator needs it, and a seed lacks it.
-                ctx.configure(host, SOLO_ID)
-                ctx.reporter.progress("copying the database, and onedb upgrade of the copy")
-                run = ctx.copies.begin(host, timeout_s=ONEDB_TIMEOUT_S)
-                ctx.reporter.detail(f"{host.name}: premigrated in {run.seconds:.1f} s")
-            catch_up_in_batches(ctx, source, host)
-
-        on_all([host_named(world, name) for name in self.targets], prepare)
+        on_all(hosts, partial(ctx.copies.follow, source, timeout_s=ctx.timeouts.catch_up_s))
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,6 +130,16 @@ def future_server(ctx: StepContext, host: SshTarget, old: Zone, world: World) ->
     version = own.package_version if own is not None else None
     alone = Server(-1, host.name, endpoint, grpc_endpoint(endpoint, version or ""))
     return predict_server_ids(old.servers, (alone,))[0]
+
+
+def keeping_in_sync(ctx: StepContext, world: World) -> AbstractContextManager[None]:
+    """While other steps run, the premigrated copies follow the zone: the cut has less to do."""
+    names = (name for name, facts in world.node_facts.items() if stage_of(facts) in COMPLETE_STAGES)
+    hosts = [host_named(world, name) for name in names]
+    # Without a log, a round reads the whole database, however recent the last one is.
+    if not hosts or world.leader is None or world.solo is not None or world.kept_servers:
+        return nullcontext()
+    return ctx.copies.keeping_in_sync(world.leader.host, hosts, timeout_s=ctx.timeouts.catch_up_s)
 
 
 def catch_up_in_batches(

@@ -341,7 +341,7 @@ class Rehearsal:
         fsck = self.migrations.fsck(host, timeout_s=ONEDB_TIMEOUT_S)
         if (errors := onedb_output.count_errors(fsck)) is None:
             raise self._onedb_failed("fsck", fsck)
-        self.watch.note("onedb fsck --dry of the copy", fsck.seconds)
+        self.watch.note(duration.FSCK, fsck.seconds)
         view = replace(view, fsck_errors=errors)
         if not errors:
             return view

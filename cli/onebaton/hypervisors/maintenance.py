@@ -50,6 +50,8 @@ class Operator(Protocol):
 class Maintenance:
     """One attempt at one wave.
 
+    :ivar sound: the hosts on which the latest canary VM of this run has passed.
+    :ivar upcoming: the work of the later waves.
     :ivar active: the work of the hosts that have not failed, by id.
     """
 
@@ -63,6 +65,8 @@ class Maintenance:
     wave: Wave
     inspections: Mapping[int, Inspection]
     verify: VerifyConfig
+    sound: set[int]
+    upcoming: Sequence[Work]
     active: dict[int, Work] = field(default_factory=dict)
 
     def run(self) -> None:
@@ -277,14 +281,22 @@ class Maintenance:
         self._wait("a monitoring report", monitored(), find_silent, timeout_s=self.verify.timeout_s)
 
     def _try_canaries(self, untouched: Collection[int]) -> None:
-        """A canary that fails on an unchanged host says nothing about its upgrade."""
+        """A canary that fails on an unchanged host says nothing about its upgrade.
 
-        def run(work: Work) -> None:
-            error = _attempt(self._run_canary, work)
-            self.records.update(work.host.id, canary_before=error)
-
-        works = [work for work in self._list_canary_hosts() if work.host.id in untouched]
-        self._each("trying a canary VM before the upgrade on", works, run, at_once=CALLERS)
+        The next waves' hosts are tried at the same time. Only a success is remembered for them,
+        because that can excuse no later failure.
+        """
+        own = [work for work in self._list_canary_hosts() if work.host.id in untouched]
+        errors = {}
+        if works := [work for work in own if work.host.id not in self.sound]:
+            later = (w for w in self.upcoming if w.host.is_enabled and self._template_of(w))
+            works += [w for w in later if w.host.id not in self.sound][: -len(works) % CALLERS]
+            self._announce("trying a canary VM before the upgrade on", works)
+            found = map_limited(partial(_attempt, self._run_canary), works, at_once=CALLERS)
+            errors = {work.host.id: error for work, error in zip(works, found, strict=True)}
+        for work in own:
+            self.records.update(work.host.id, canary_before=errors.get(work.host.id, ""))
+        self.records.save()
 
     def _run_canaries(self) -> None:
         def run(work: Work) -> None:
@@ -313,11 +325,13 @@ class Maintenance:
 
     def _run_canary(self, work: Work) -> None:
         template = self._template_of(work)
+        self.sound.discard(work.host.id)
         if not self.pool.run_canary(self.ctx, self.leader, work.host, template):
             self.operator.warn(
                 f"no canary VM ran in the cluster {work.host.cluster}: the template {template} is "
                 "for other clusters; see hypervisors.templates"
             )
+        self.sound.add(work.host.id)
 
     def _restore(self) -> None:
         self.ctx.require_lock()

@@ -45,6 +45,8 @@ class FleetUpgrade:
     again: str
     accepted: Collection[str] = ()
     fleet: Fleet = field(default_factory=lambda: Fleet({}, {}, ""))
+    #: The hosts on which the latest canary VM has passed. The parts of one run share it.
+    sound: set[int] = field(default_factory=set)
     _progress: Progress = field(default_factory=Progress)
     _inspections: dict[int, Inspection] = field(default_factory=dict)
     _reused: dict[int, Inspection] = field(default_factory=dict)
@@ -164,6 +166,13 @@ class FleetUpgrade:
             wave=wave,
             inspections=self._inspections,
             verify=self.verify,
+            sound=self.sound,
+            upcoming=[
+                work
+                for later in self.plan(world)
+                for work in later.works
+                if work.host.id not in wave.ids
+            ],
         ).run()
         progress.taken |= {*wave.ids}
         progress.failed |= {*wave.ids} & self.records.hosts.keys()

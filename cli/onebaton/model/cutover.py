@@ -52,7 +52,8 @@ class RollbackMethod(Enum):
 
 
 class RollbackStage(Enum):
-    #: The new servers stop, and the old databases are changed. No old server has started.
+    #: The old databases are changed, and the new servers stop. No old server has served, unless the
+    #: decision on the old leader's machine says so.
     STOPPING = "stopping"
     #: The old databases are complete, and their servers may have started.
     STARTING = "starting"
@@ -67,6 +68,7 @@ class RollbackProgress:
     :param was_served: the cut-over's state before it was SERVED, and not CUTTING.
     :param notes: for its report.
     :param is_dumped: the new databases hold nothing that is not kept elsewhere.
+    :param has_decision: the decision on the old leader's machine is this rollback's.
     """
 
     method: RollbackMethod
@@ -74,6 +76,7 @@ class RollbackProgress:
     stage: RollbackStage = RollbackStage.STOPPING
     notes: tuple[str, ...] = ()
     is_dumped: bool = False
+    has_decision: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,7 +91,8 @@ class CutoverRecord:
     :param cut_index: last record of the old zone's log; ``None`` until it is known.
     :param served_at: when the new generation accepted its first write.
     :param accepted: the values of ``--accept-loss``.
-    :param rollback: of one that is being undone, it stays until the old databases are put back.
+    :param rollback: it is there as long as the old servers may have other databases than their own,
+        so also while the new generation still serves, or serves again.
     :param is_rolled: a later rollout has begun to replace its new nodes.
     """
 

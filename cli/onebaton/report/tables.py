@@ -201,8 +201,11 @@ def _plan(view: PlanView, *, verbose: bool) -> Parts:
     yield from (f"carried over: {change}" for change in view.carried)
     yield from (f"jobs: {line}" for line in view.jobs)
     if view.duration_s is not None:
-        minutes = plural(math.ceil(view.duration_s / 60), "minute")
-        yield f"estimated duration: about {minutes}, without hypervisors, soaks and approvals"
+        yield f"{_describe_duration(view.duration_s)}, without soaks and approvals"
+
+
+def _describe_duration(seconds: float) -> str:
+    return f"estimated duration: about {plural(math.ceil(seconds / 60), 'minute')}"
 
 
 def _new_reasons(row: PlanRow, shown: set[tuple[str, ...]]) -> str:
@@ -308,6 +311,8 @@ def _rollback(view: RollbackView) -> Parts:
     for row in view.obstacles:
         yield f"{row.what}: {row.evidence}"
         yield f"→ {row.remedy}"
+    if view.duration_s is not None:
+        yield _describe_duration(view.duration_s)
     verb, colour = ("can", "green") if view.keeps_writes else ("cannot", "red")
     answer = f"a rollback to {view.to_version} {verb} keep the writes since the cut"
     yield Line(f"zone {view.zone_name}: {answer}", f"bold {colour}")

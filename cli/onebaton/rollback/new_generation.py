@@ -111,9 +111,11 @@ class NewGeneration:
         is_all_applied = all(log.last_index <= logs[newest].last_applied for log in logs.values())
         return newest if is_all_applied and newest in trusted else None
 
-    def restart(self) -> None:
-        ctx, facts = self.ctx, on_each([*self.members.values()], self.ctx.frontends.facts)
+    def list_unparked(self) -> dict[Server, SshTarget]:
+        facts = on_each([*self.members.values()], self.ctx.frontends.facts)
         parked = {h for h, f in facts.items() if isinstance(f, FrontEndFacts) and f.parked_at}
-        members = {server: host for server, host in self.members.items() if host not in parked}
-        started = [*start_servers(ctx, members, "new")]
-        wait_until_serving(ctx, self.servers, started, started[0].id)
+        return {server: host for server, host in self.members.items() if host not in parked}
+
+    def restart(self) -> None:
+        started = [*start_servers(self.ctx, self.list_unparked(), "new")]
+        wait_until_serving(self.ctx, self.servers, started, started[0].id)

@@ -105,7 +105,7 @@ def _changed_old_servers(world: World, last_cutover: CutoverRecord) -> Iterator[
             )
             continue
         yield from _old_database(server, facts, last_cutover)
-        if serving and (facts.oned_active or not facts.oned_masked):
+        if serving and facts.waiting is None and (facts.oned_active or not facts.oned_masked):
             wrong = "runs" if facts.oned_active else "is not masked"
             yield Finding(
                 "both-generations-serve",

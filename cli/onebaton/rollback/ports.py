@@ -22,8 +22,14 @@ class Conversion(Protocol):
     def follow(self, source: SshTarget, *, timeout_s: float) -> None:
         """Convert what was written meanwhile."""
 
-    def activate(self, source: SshTarget) -> None:
-        """Exchange each server's database for its copy, and give it the source's secrets."""
+    def activate(self) -> None:
+        """Exchange each server's database for its copy, which :meth:`follow` keeps writing to."""
+
+    def copy_secrets(self, source: SshTarget) -> None:
+        """Give the activated servers the source's secrets, if they have changed."""
+
+    def has_new_settings(self) -> bool:
+        """Whether what ``oned`` reads only at its start was converted after :meth:`activate`."""
 
 
 class Comparison(Protocol):
@@ -52,6 +58,9 @@ class Reversal(Protocol):
 
     def convert(self, sides: Sides) -> AbstractContextManager[Conversion]:
         """Copies that were not activated are removed after the block."""
+
+    def can_hold(self, old: SshTarget) -> bool:
+        """Whether this machine has the firewall that a held server needs."""
 
     def put_back(self, old: SshTarget, record: CutoverRecord) -> None:
         """Undo :meth:`Conversion.activate` of this cut-over, if it was done; remove the copy."""

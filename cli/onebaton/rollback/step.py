@@ -1,8 +1,8 @@
 """The rollback as a step of a plan.
 
-The new servers are stopped and masked before the old ones start: two leading generations would both
-acknowledge writes, which could not be merged. The record says which generation a later run has to
-start, and it is deleted last.
+The new servers are stopped and masked before an old one may lead: two leading generations would
+both acknowledge writes, which could not be merged. The record says which generation a later run has
+to start, and it is deleted last.
 """
 
 from collections.abc import Callable, Sequence
@@ -15,6 +15,7 @@ from onebaton.localfiles.mover import list_holders
 from onebaton.model.cutover import CutoverState, RollbackMethod, RollbackProgress, RollbackStage
 from onebaton.model.world import World
 from onebaton.model.zone import Server
+from onebaton.parallel import on_each
 from onebaton.rollback.methods import Method, Switch
 from onebaton.rollback.new_generation import NewGeneration, find_reachable
 from onebaton.rollback.sides import find_sides
@@ -70,6 +71,7 @@ class RollBack(Step):
     def _start_old(self, switch: Switch) -> RollbackProgress:
         progress = switch.record.rollback
         if progress is not None and progress.stage is not RollbackStage.STOPPING:
+            on_each(switch.new.hosts, switch.ctx.auto_restart.cancel_auto_restart)
             stop_and_mask_all(switch.ctx, switch.new.hosts)
             switch.old.restore()
             return progress

@@ -14,10 +14,39 @@ from onebaton.model.cutover import CutoverRecord, CutoverState, RollbackMethod, 
 from onebaton.model.facts import FrontEndFacts
 from onebaton.model.world import World
 from onebaton.parallel import on_all, on_each
-from onebaton.rollback.new_generation import NewGeneration
+from onebaton.rollback.new_generation import UNREACHABLE, NewGeneration
 from onebaton.rollback.ports import Reversal
 from onebaton.rollback.sides import find_sides
 from onebaton.rollout.steps.step import Step, StepContext
+
+
+def has_open_decision(record: CutoverRecord | None) -> bool:
+    """Whether a run has died in the downtime, and may have released the old leader."""
+    if record is None or record.state is not CutoverState.ROLLING_BACK:
+        return False
+    return record.rollback is not None and record.rollback.has_decision
+
+
+def close_decision(ctx: StepContext, world: World) -> None:
+    """Record whether the old leader was released. If not, it no longer can be."""
+    if (record := world.last_cutover) is None or record.rollback is None:
+        return
+    leader = OldGeneration.of(ctx, record, world).source
+    try:
+        is_released = ctx.auto_restart.decide(leader, release=False)
+    except UNREACHABLE as error:
+        # Held servers elect no leader without a release.
+        is_released = world.leader is not None and world.leader.server in record.zone.servers
+        if not is_released:
+            raise RefusedError(
+                f"only {leader.name} knows which generation has every write, and it is unreachable",
+                details=[error.message],
+                resolution="Recover its machine, then run the same command again. If it is lost, "
+                'see "If it is interrupted or fails" in docs/rollback.md.',
+            ) from error
+    stage = RollbackStage.STARTING if is_released else RollbackStage.STOPPING
+    progress = replace(record.rollback, stage=stage, has_decision=False)
+    ctx.cutover_note.save(replace(record, rollback=progress))
 
 
 def is_to_be_undone(world: World, *, discard: bool) -> bool:
@@ -32,7 +61,7 @@ def is_to_be_undone(world: World, *, discard: bool) -> bool:
 def undo(record: CutoverRecord, old: OldGeneration, new: NewGeneration, reversal: Reversal) -> None:
     """A new generation that does not start is only a warning: it may be why it is rolled back."""
     ctx = old.ctx
-    _require_down(old)
+    _stop_held(old)
     if record.state is CutoverState.ROLLING_BACK:
         try:
             new.restart()
@@ -41,14 +70,19 @@ def undo(record: CutoverRecord, old: OldGeneration, new: NewGeneration, reversal
             ctx.reporter.warn(f"the new generation does not serve: {error.message}")
         record = record.as_before_rollback()
         ctx.cutover_note.save(record)
+    on_each([*new.hosts, *old.hosts], ctx.auto_restart.cancel_auto_restart)
     on_all(old.hosts, partial(reversal.put_back, record=record))
     ctx.cutover_note.save(replace(record, rollback=None))
 
 
-def _require_down(old: OldGeneration) -> None:
-    """An operator may have started them by hand, while the zone was down."""
+def _stop_held(old: OldGeneration) -> None:
+    """Refuses if an operator has started one by hand, while the zone was down."""
     for host, facts in on_each(old.hosts, old.ctx.frontends.facts).items():
-        if isinstance(facts, FrontEndFacts) and (facts.oned_active or not facts.oned_masked):
+        if not isinstance(facts, FrontEndFacts):
+            continue
+        if facts.waiting is not None:
+            stop_and_mask_all(old.ctx, [host])
+        elif facts.oned_active or not facts.oned_masked:
             raise RefusedError(
                 f"the old server {host.name} was started or unmasked in the middle of a rollback",
                 details=["it may lack the writes since the cut, and may have accepted others"],
@@ -74,9 +108,9 @@ class ReturnToNew(Step):
             return
         old, new = OldGeneration.of(ctx, record, world), find_sides(world, record).new
         if record.rollback.stage is not RollbackStage.STOPPING:
+            on_all(old.hosts, ctx.auto_restart.cancel_auto_restart)
             stop_and_mask_all(ctx, old.hosts)
-            record = replace(
-                record, rollback=replace(record.rollback, stage=RollbackStage.STOPPING)
-            )
+            progress = replace(record.rollback, stage=RollbackStage.STOPPING)
+            record = replace(record, rollback=progress)
             ctx.cutover_note.save(record)
         undo(record, old, NewGeneration.read(ctx, new, new), self.reversal)

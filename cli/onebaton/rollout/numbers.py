@@ -33,5 +33,8 @@ class StepNumbers:
         number = self.reach(step_id)
         return f"[{number}/{len(self.ids)}]" if number else "[+]"
 
+    def list_left(self) -> Sequence[str]:
+        return self.ids[self._reached :]
+
     def count_left(self) -> int:
         return len(self.ids) - self._reached

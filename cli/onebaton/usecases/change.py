@@ -12,6 +12,7 @@ from onebaton.cloud.baseline import baselines
 from onebaton.cloud.checks import CloudError
 from onebaton.cloud.guard import CloudGuard
 from onebaton.context import Context
+from onebaton.cutover.duration import Durations
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError
 from onebaton.health.hypervisor_checks import describe_incompatible, list_remaining_work
 from onebaton.jobs.mover import JobMover
@@ -23,7 +24,7 @@ from onebaton.operations.recovery import StrandedError
 from onebaton.report import kept
 from onebaton.rollout.boundaries import StageBoundaries
 from onebaton.rollout.drivers import report_outdated, update_drivers
-from onebaton.rollout.events import Event, EventStream, Listener, Observed, Planned
+from onebaton.rollout.events import Event, EventStream, Listener, Observed
 from onebaton.rollout.numbers import StepNumbers
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.probing import ServerProbe
@@ -34,27 +35,13 @@ from onebaton.rollout.steps.provision import Destroy
 from onebaton.rollout.steps.step import StepContext, leader_of
 from onebaton.state.journal import Journal
 from onebaton.state.lock import Lock
+from onebaton.usecases.forecast import Forecast, read_durations
 from onebaton.usecases.interrupted import RecoveryRun
 from onebaton.usecases.observation import observe, observe_once, read_alert
 from onebaton.usecases.operation_wait import OperationWait
 from onebaton.usecases.state_copy import StateCopy
 from onebaton.usecases.target import Target
 from onebaton.views import ClosingNote, GapRow, ReportView
-
-
-class Forecast:
-    """Shows the remaining time, from the durations of the same kinds of steps in earlier runs."""
-
-    def __init__(self, context: Context) -> None:
-        self._reporter, self._times = context.reporter, {}
-        with contextlib.suppress(OnebatonError):
-            self._times = kept.step_times(context.store)
-
-    def on(self, event: Event) -> None:
-        if isinstance(event, Planned):
-            kinds = [step.kind for step in event.plan.steps]
-            is_known = bool(kinds) and self._times.keys() >= {*kinds}
-            self._reporter.expect(sum(self._times[kind] for kind in kinds) if is_known else None)
 
 
 class Change:
@@ -81,6 +68,10 @@ class Change:
     @cached_property
     def recorder(self) -> RunRecorder:
         return RunRecorder(self.run, self.context.clock)
+
+    @cached_property
+    def durations(self) -> Durations:
+        return read_durations(self.context)
 
     @cached_property
     def cloud(self) -> CloudGuard | None:
@@ -151,7 +142,8 @@ class Change:
             if probe is not None:
                 self._probes.append(probe)
                 listeners = (probe, *listeners) if probed == "servers" else listeners
-            listeners = (self.recorder, Forecast(context), self.state_copy, *listeners, self)
+            forecast = Forecast(context.reporter, self.durations, self.numbers)
+            listeners = (self.recorder, forecast, self.state_copy, *listeners, self)
             events = EventStream(listeners, self._journal, context.reporter)
             with self.reporting_failure(), self._stops.watch(inherits=inherits_stop) as stop:
                 runner = Runner(

@@ -79,6 +79,7 @@ class HostRun:
     def __init__(self, change: Change) -> None:
         self._change, self._context = change, change.context
         self.notes: list[str] = []
+        self._sound: set[int] = set()
         self._failure: StepFailedError | None = None
 
     def begin(
@@ -106,6 +107,7 @@ class HostRun:
         upgrade = observe_hosts(
             context, world, command, release, request=request, only=only, seen=seen
         )
+        upgrade.sound = self._sound
         upgrade.wait_for_interrupted(make_step_context(context), world)
         return world, upgrade
 

@@ -8,7 +8,7 @@ import onebaton
 from onebaton.config.load import load
 from onebaton.config.types import SecretSource
 from onebaton.context import Context
-from onebaton.cutover.duration import estimate_duration
+from onebaton.cutover.duration import Durations
 from onebaton.definition.records import digest_overlay
 from onebaton.health.check import DoctorInputs
 from onebaton.health.doctor import diagnose, find_blockers, without_busy_members
@@ -34,6 +34,7 @@ from onebaton.rollout.stages import WINDOW_STAGES, Itinerary, itinerary
 from onebaton.rollout.steps.step import leader_of
 from onebaton.state.secrets import resolve, withhold_secret_env
 from onebaton.usecases.doctor import collect_inputs
+from onebaton.usecases.forecast import read_durations
 from onebaton.usecases.host_run import list_host_warnings, observe_hosts
 from onebaton.usecases.observation import observe
 from onebaton.usecases.outdated import Differences, compare_repository
@@ -66,6 +67,7 @@ class Decision:
     numbered: tuple[str, ...] = ()
     differences: Differences = field(default_factory=Differences)
     renewal: Plan = field(default_factory=Plan)
+    durations: Durations = field(default_factory=Durations)
 
     @property
     def warnings(self) -> tuple[str, ...]:
@@ -98,7 +100,7 @@ class Decision:
         steps = tuple(replace(row, number=numbers.reach(row.step_id)) for row in view.steps)
         view = replace(view, steps=steps, warnings=(*view.warnings, *self.warnings))
         view = replace(view, changes=self.differences.changes)
-        view = replace(view, duration_s=estimate_duration(self.plan, self.desired.cut.rehearsal))
+        view = replace(view, duration_s=self.durations.estimate_command([s.step_id for s in steps]))
         if self.examined is None:
             return view
         checkup, placement = self.examined.checkup, self.examined.placement
@@ -166,7 +168,8 @@ def _plan_steps(context: Context, target: Target, world: World) -> Decision:
     refuse_if_any(desired.zone, findings, again="onebaton plan")
     plan = plan_roll(desired, world)
     differences = compare_repository(context, target, world, plan)
-    decision = Decision(desired, world, plan, None, differences=differences)
+    durations = read_durations(context, desired.cut.rehearsal)
+    decision = Decision(desired, world, plan, None, differences=differences, durations=durations)
     if decision.route.must_continue or target.compare(world).is_committed:
         return decision
     return replace(decision, renewal=plan_renewal(context, world))

@@ -11,11 +11,12 @@ from onebaton.model.finding import Finding
 from onebaton.model.world import World
 from onebaton.node.database.mariadb import ClientEndedError, SqlError
 from onebaton.operations.record import RecoveryRecord
+from onebaton.parallel import in_background
 from onebaton.review.use import RollbackGuard
 from onebaton.rollback import losses, refusals
+from onebaton.rollback.keep_writes import KeepWrites
 from onebaton.rollback.methods import (
     DiscardWrites,
-    KeepWrites,
     Method,
     is_undecided,
 )
@@ -27,10 +28,11 @@ from onebaton.rollback.plan import (
     require_sound_leader,
 )
 from onebaton.rollback.sides import find_sides, may_have_served, old_machines
-from onebaton.rollback.undo import ReturnToNew, is_to_be_undone
+from onebaton.rollback.undo import ReturnToNew, close_decision, has_open_decision, is_to_be_undone
 from onebaton.rollout.plan import Plan
 from onebaton.usecases import old_servers
-from onebaton.usecases.change import Change, begin_change
+from onebaton.usecases.change import Change, begin_change, make_step_context
+from onebaton.usecases.forecast import read_rollback_durations
 from onebaton.usecases.host_run import HostRun
 from onebaton.usecases.observation import observe
 from onebaton.usecases.rollback_check import find_obstacles
@@ -65,6 +67,11 @@ def roll_back(
             title = f"zone {context.config.zone.name} is back on its old servers"
             return change.report(title, notes=notes, nothing=notes)
     world = _observe(context)
+    if has_open_decision(world.last_cutover):
+        with context.hold_lock(command):
+            _require_unchanged(context, world.last_cutover)
+            close_decision(make_step_context(context), world)
+        world = _observe(context)
     if is_to_be_undone(world, discard=discard):
         _return_to_new(context, world, command, confirm)
         world = _observe(context)
@@ -97,10 +104,11 @@ def _check_old_servers(
     if record.state is CutoverState.ROLLING_BACK:
         return ()
     found: list[Finding] = []
-    if method.kind is RollbackMethod.KEEP:
-        found += old_servers.merge_servers(old_servers.require_cloud(context, world, record))
-        found += old_servers.find_references(context, world, record)
-    found += old_servers.find_edits(context, world, record)
+    with in_background(partial(old_servers.find_edits, context, world, record)) as edits:
+        if method.kind is RollbackMethod.KEEP:
+            found += old_servers.merge_servers(old_servers.require_cloud(context, world, record))
+            found += old_servers.find_references(context, world, record)
+    found += edits.result()
     warnings = [f"{one.what}: {one.evidence.rstrip('.')}. {one.remedy}" for one in found]
     for warning in warnings:
         context.reporter.warn(warning)
@@ -111,6 +119,7 @@ def _carry_out(
     change: Change, record: CutoverRecord, method: Method, warnings: Sequence[str]
 ) -> ReportView:
     context, notes = change.context, [*warnings]
+    change.durations = read_rollback_durations(context, record)
 
     def decide(world: World) -> Plan:
         # The last step forgets the cut-over: after it nothing is left to do.

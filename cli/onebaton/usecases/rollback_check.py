@@ -1,19 +1,24 @@
 """Whether a rollback can keep the writes: for ``rollback --check``, ``status`` and ``doctor``."""
 
 import math
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, replace
 
 from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError, Status
+from onebaton.hypervisors.step import as_transitions
+from onebaton.hypervisors.waves import plan_after
 from onebaton.lists import name_some
 from onebaton.model.cutover import CutoverRecord, CutoverState
 from onebaton.model.facts import Unknown
 from onebaton.model.finding import BlockedError, Finding, Verdict
 from onebaton.model.world import World
 from onebaton.rollback import refusals
-from onebaton.rollback.plan import require_possible, require_sound_leader
+from onebaton.rollback.plan import choose_rollback, require_possible, require_sound_leader
 from onebaton.rollback.sides import find_sides, may_have_served, old_machines
 from onebaton.usecases import old_servers
+from onebaton.usecases.forecast import read_rollback_durations
+from onebaton.usecases.host_run import observe_hosts
 from onebaton.usecases.observation import observe
 from onebaton.views import ObstacleRow, RollbackView
 
@@ -74,7 +79,20 @@ def check_rollback(context: Context) -> tuple[RollbackView, Status]:
     )
     not_proved = (*_NEVER_PROVED, *unknown)
     view = RollbackView(world.zone.name, record.old_release, not rows, rows, warnings, not_proved)
-    return view, Status.REFUSED if rows else Status.OK
+    if rows:
+        return view, Status.REFUSED
+    return replace(view, duration_s=_estimate(context, world, record)), Status.OK
+
+
+def _estimate(context: Context, world: World, record: CutoverRecord) -> float | None:
+    """With the waves in which the hypervisors get the old drivers, if a leader can list them."""
+    step_ids = [choose_rollback(world).id]
+    if context.config.upgrades_hosts:
+        with suppress(OnebatonError):
+            hosts = observe_hosts(context, world, "rollback", None)
+            waves = plan_after(hosts.goal, hosts.fleet, (), record.old_release)
+            step_ids += (one.step.id for one in as_transitions(waves, world.quorum))
+    return read_rollback_durations(context, record).estimate_command(step_ids)
 
 
 def look_for_obstacles(context: Context, world: World) -> tuple[Finding, ...] | Unknown | None:

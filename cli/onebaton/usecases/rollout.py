@@ -10,6 +10,7 @@ from functools import partial
 from onebaton.cloud.guard import FRESH_S, CloudGuard
 from onebaton.config.schema import Event
 from onebaton.context import Context
+from onebaton.cutover.prepare import keeping_in_sync
 from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.model.world import World
 from onebaton.planner import PlanView, plan_roll
@@ -26,7 +27,7 @@ from onebaton.rollout.runner import Runner
 from onebaton.rollout.situation import served_cutover
 from onebaton.rollout.stage_progress import Approval, is_unfinished
 from onebaton.rollout.stages import Itinerary
-from onebaton.usecases.change import Change, begin_change
+from onebaton.usecases.change import Change, begin_change, make_step_context
 from onebaton.usecases.fsck import repair_after_migration
 from onebaton.usecases.host_run import HostRun
 from onebaton.usecases.losses import suggesting_settings
@@ -45,8 +46,10 @@ from onebaton.usecases.review import (
 )
 from onebaton.views import ReportView
 
-#: A run that begins with the hypervisors repeats their pre-flight only after this time.
-PREFLIGHT_VALID_S = 300.0
+#: A run repeats the hypervisors' pre-flight before their waves only after this time.
+PREFLIGHT_VALID_S = 1800.0
+#: Kinds of steps that change neither an old server nor a hypervisor.
+ON_NEW_NODES = ("destroy", "provision", "seed", "prepare", "hold")
 
 
 def roll_out(given: Context, show_plan: Callable[[PlanView], None] | None = None) -> ReportView:
@@ -145,6 +148,7 @@ class Rollout:
     ) -> None:
         self._examined_at = examined_at
         self._numbers = change.numbers = decision.numbers
+        change.durations = decision.durations
         self._change, self._decision, self._guard = change, decision, guard
         self._context = context = change.context
         self._image = image = decision.desired.image
@@ -221,18 +225,20 @@ class Rollout:
         """Upgrade the hypervisors' packages under the old leader, whose drivers run with them."""
         was_due, self._are_hosts_due = self._are_hosts_due, False
         if was_due:
-            is_current = self._is_examination_current(PREFLIGHT_VALID_S)
+            is_current = self._is_examination_current(PREFLIGHT_VALID_S, despite=ON_NEW_NODES)
             if self._decision.waves[0]:  # a refusal should come before the waves
                 self._require_nothing_added(world, is_current=is_current)
             seen = self._decision.preflight if is_current else None
-            self._hosts.prepare(self._image.version, self._guard.hosts, seen, world)
+            with keeping_in_sync(make_step_context(self._context), world):
+                self._hosts.prepare(self._image.version, self._guard.hosts, seen, world)
         return was_due
 
-    def _is_examination_current(self, valid_s: float) -> bool:
-        """Whether this run's first look is recent, and neither a step nor a hook has run since."""
+    def _is_examination_current(self, valid_s: float, despite: Sequence[str] = ()) -> bool:
+        """Whether this run's first look is recent, and no hook and no other step has run since."""
         hooks = self._context.config.stages.hooks
         is_recent = self._context.clock.monotonic() - self._examined_at < valid_s
-        return is_recent and not (self._change.recorder.steps or hooks.before or hooks.after)
+        kinds = {step.step_id.partition(":")[0] for step in self._change.recorder.steps}
+        return is_recent and not (kinds - {*despite} or hooks.before or hooks.after)
 
     def _require_nothing_added(self, world: World, *, is_current: bool) -> None:
         decision, lacking = self._decision, self._record.lacking

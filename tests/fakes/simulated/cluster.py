@@ -226,6 +226,7 @@ class SimulatedCluster:
         )
         for name, oned in self.raft.oneds.items():
             harmless = self.is_held(oned) or not can_win(oned.database)
+            harmless |= oned.is_locked and self.keeper.is_in_rollback(name)
             insist(name in listed or harmless, f"oned runs on {name}, outside of the zone")
         late = self.late()
         insist(len(late) <= self.late_allowed, f"not caught up: {late}")
@@ -548,7 +549,7 @@ def insist_one_generation(cluster: SimulatedCluster) -> bool:
     running = {
         name: cluster.machines[name].requires
         for name, oned in cluster.raft.oneds.items()
-        if not cluster.is_held(oned) and can_win(oned.database)
+        if not cluster.is_held(oned) and can_win(oned.database) and not oned.is_locked
     }
     insist(len(set(running.values())) <= 1, f"two generations run: {sorted(running)}")
     for name, oned in cluster.raft.oneds.items():

@@ -150,6 +150,12 @@ class SimulatedFrontEnds(FakeFrontEnds):
             if host.name in self._cluster.faults.bad_apply:
                 self.damage(host.name)
 
+    def start_held(self, host: SshTarget, *, leads: bool, **_: object) -> None:
+        with self._cluster.change(f"start_held {host.name}", after_s=0.3):
+            super().start_held(host)
+            if (oned := self._cluster.raft.oneds.get(host.name)) is not None:
+                self._cluster.keeper.hold(oned, max(1, oned.term), leads=leads)
+
     def wait_admissible(
         self, host: SshTarget, *, timeout_s: float, meanwhile: Callable[[], object] = lambda: None
     ) -> None:

@@ -102,7 +102,8 @@ class SimulatedHosts(FakeCloud):
 
     @contextlib.contextmanager
     def _change(self, what: str, host: FakeHost) -> Iterator[None]:
-        insist(what in ("disable", "hold") or host.state != "on", f"{what} on a host in service")
+        is_harmless = what in ("disable", "hold", "canary")
+        insist(is_harmless or host.state != "on", f"{what} on a host in service")
         with self.cluster.change(f"{what} {host.name}"):
             host.changes.append(what)
             yield

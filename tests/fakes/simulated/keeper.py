@@ -7,7 +7,7 @@ from tests.fakes.simulated.raft import Oned
 
 from onebaton.model.facts import WaitingState
 from onebaton.model.zone import RaftState
-from onebaton.node.service.service import ADMIT_AFTER_S
+from onebaton.node.service.service import ADMIT_AFTER_S, HELD_S
 
 if TYPE_CHECKING:
     from tests.fakes.simulated.cluster import SimulatedCluster
@@ -19,13 +19,15 @@ class Keeper:
     def __init__(self, cluster: "SimulatedCluster") -> None:
         self._cluster = cluster
         self._held: dict[str, Oned] = {}
+        self._leads: dict[str, bool | None] = {}
         self._ready_at: dict[str, float] = {}
         self._follows_since: dict[str, float] = {}
         #: From the leader's first call until the unit is enabled and the marks are gone.
         self.release_s = 0.0
 
-    def hold(self, oned: Oned, term: int) -> None:
-        """It was just started, and is to wait in this term."""
+    def hold(self, oned: Oned, term: int, *, leads: bool | None = None) -> None:
+        """It was just started, and is to wait in this term. ``leads`` is for a held server."""
+        self._leads[oned.machine] = leads
         oned.term, oned.voted_for = term - 1, -1
         oned.is_gated = oned.is_locked = True
         # A heartbeat ends its warm-up once its API is open.
@@ -42,14 +44,32 @@ class Keeper:
             else:
                 self._advance(oned, now)
 
+    def is_in_rollback(self, name: str) -> bool:
+        return self._leads.get(name) is not None
+
+    def end(self, name: str) -> None:
+        """Stop and mask it, if it waits."""
+        machine = self._cluster.machines[name]
+        if machine.waiting is not None:
+            self._cluster.kill(name)
+            machine.waiting, machine.masked = None, True
+
     def _advance(self, oned: Oned, now: float) -> None:
         machine = self._cluster.machines[oned.machine]
+        leads = self._leads[oned.machine]
         if machine.waiting is WaitingState.STARTING:
             if oned.is_blocked and oned.opens_at <= now:
                 machine.waiting, self._ready_at[oned.machine] = WaitingState.READY, now
+        elif leads and machine.given_up is False:
+            oned.follow(oned.term + 1)
+            oned.is_locked = oned.is_blocked = oned.is_gated = False
+            oned.retry_at, machine.waiting, machine.enabled = now, None, True
+            del self._held[oned.machine]
+        elif leads is not None and now >= self._ready_at[oned.machine] + HELD_S:
+            self.end(oned.machine)
         elif machine.waiting is WaitingState.READY:
             is_due = now >= self._ready_at[oned.machine] + ADMIT_AFTER_S
-            if is_due and can_win(oned.database):
+            if leads is None and is_due and can_win(oned.database):
                 machine.waiting, oned.is_gated = WaitingState.ADMITTED, False
         elif oned.state is RaftState.FOLLOWER:
             oned.is_locked = oned.is_blocked = False

@@ -142,7 +142,8 @@ class FakeMachine:
     :param held_oned: the ``oned`` that was started for this; a restart makes another one.
     :param given_up: on a new node: the old servers were told to start again; ``None`` while
         nothing is decided.
-    :param returns: on an old server: when it starts again, and the new node that it asks before.
+    :param returns: when it starts again, the machine that it asks before, and whether that one
+        has to be released for it.
     :param waiting: how far its ``oned`` is as a waiting server.
     :param closed_ports: a firewall drops what comes to them.
     :param changes: what an operator changed in its configuration files.
@@ -180,7 +181,7 @@ class FakeMachine:
     held_oned: object = None
     parked_at: float | None = None
     given_up: bool | None = None
-    returns: tuple[float, str] | None = None
+    returns: tuple[float, str, bool] | None = None
     waiting: WaitingState | None = None
     closed_ports: frozenset[int] = frozenset()
     changes: tuple[ConfigChange, ...] = ()
@@ -544,6 +545,10 @@ class FakeFrontEnds:
         machine.waiting = WaitingState.STARTING
         if future:
             list_alone(database, server)
+
+    def start_held(self, host: SshTarget, **_: object) -> None:
+        self._asked("start_held", host)
+        FakeFrontEnds.start_waiting(self, host, Server(-1, host.name, ""), term=1)
 
     def wait_admissible(
         self, host: SshTarget, *, timeout_s: float, meanwhile: Callable[[], object] = lambda: None

@@ -444,7 +444,9 @@ class Raft:
             return False
         if term > voter.term:
             self._step_down(voter, term)
-        if voter.is_locked or voter.last > last or voter.voted_for not in (-1, candidate.server_id):
+        # An admitted server's keeper unlocks the row while the request waits there.
+        is_locked = voter.is_locked and voter.state is not RaftState.FOLLOWER
+        if is_locked or voter.last > last or voter.voted_for not in (-1, candidate.server_id):
             return False
         voter.voted_for = candidate.server_id
         return True

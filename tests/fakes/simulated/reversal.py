@@ -6,7 +6,7 @@ A row of ``vm_pool`` whose value is :data:`UNSUPPORTED` is one that the old rele
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from copy import deepcopy
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from tests.fakes.danger import insist
@@ -59,6 +59,7 @@ class FakeReversal:
         self.cluster = cluster
         self.general: list[Finding] = []
         self.failing: set[str] = set()
+        self.without_nftables: set[str] = set()
         self.originals: dict[str, tuple[str, FakeDatabase]] = {}
         self.dumps: dict[str, dict[str, FakeDatabase]] = {}
 
@@ -87,6 +88,9 @@ class FakeReversal:
             cutover, _ = self.originals.pop(host.name, ("", None))
             insist(cutover != sides.record.id, f"the original database of {host.name} is dropped")
         yield FakeConversion(self, sides, deepcopy(self.machine(sides.old[0]).database))
+
+    def can_hold(self, old: SshTarget) -> bool:
+        return old.name not in self.without_nftables
 
     def put_back(self, old: SshTarget, record: CutoverRecord) -> None:
         with self.change(f"put back {old.name}"):
@@ -123,6 +127,7 @@ class FakeConversion:
     port: FakeReversal
     sides: Sides
     copy: FakeDatabase
+    activated: list[SshTarget] = field(default_factory=list)
 
     def prepare(self) -> Sequence[str]:
         _drop_unapplied(self.copy)
@@ -137,14 +142,25 @@ class FakeConversion:
             refuse_obstacles(_find_obstacles(new.database))
             for change in _list_changes(self.copy, new.database):
                 _write(self.copy, *change)
+                for host in self.activated:
+                    is_held = self.port.machine(host).waiting is not None
+                    machine = self.port.machine(host) if is_held else self.port.stopped(host)
+                    _write(machine.database, *change)
 
-    def activate(self, source: SshTarget) -> None:
+    def activate(self) -> None:
         for host in self.sides.old:
             with self.port.change(f"activate {host.name}"):
                 machine = self.port.stopped(host)
                 self.port.originals[host.name] = self.sides.record.id, machine.database
                 machine.database = deepcopy(self.copy)
-                machine.secrets = self.port.machine(source).secrets
+                self.activated.append(host)
+
+    def copy_secrets(self, source: SshTarget) -> None:
+        for host in self.activated:
+            self.port.machine(host).secrets = self.port.machine(source).secrets
+
+    def has_new_settings(self) -> bool:
+        return False
 
 
 @dataclass

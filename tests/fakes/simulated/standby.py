@@ -6,7 +6,7 @@ unmigrated, stays visible in the rows.
 """
 
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from copy import deepcopy
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
@@ -25,7 +25,13 @@ from tests.fakes.simulated.machines import (
 )
 from tests.fakes.simulated.raft import SETTINGS, Oned
 
-from onebaton.errors import DeadlineError, RefusedError, StepFailedError, UnavailableError
+from onebaton.errors import (
+    DeadlineError,
+    OnebatonError,
+    RefusedError,
+    StepFailedError,
+    UnavailableError,
+)
 from onebaton.model.cutover import Batch, CutoverRecord, OnedbRun, WritesSinceCut
 from onebaton.model.facts import LogPosition, PremigrationStage
 from onebaton.model.node import SshTarget
@@ -73,7 +79,22 @@ class FakeStandBy:
         self._lead_by: dict[str, float] = {}
         self._safeguarded: set[str] = set()
 
-    def begin(self, host: SshTarget, *, timeout_s: float) -> OnedbRun:  # noqa: ARG002 - part of the interface
+    def begin(self, *hosts: SshTarget, timeout_s: float) -> OnedbRun:  # noqa: ARG002 - part of the interface
+        for host in hosts:
+            self._begin(host)
+        return OnedbRun(0, 4.0, 50_000_000, ())
+
+    @contextmanager
+    def keeping_in_sync(
+        self, source: SshTarget, hosts: Sequence[SshTarget], *, timeout_s: float
+    ) -> Iterator[None]:
+        """The simulation has no threads: the last round is at the block's end."""
+        yield
+        for host in hosts:
+            with suppress(OnebatonError):
+                self.follow(source, host, timeout_s=timeout_s)
+
+    def _begin(self, host: SshTarget) -> None:
         with self._cluster.change(f"set aside {host.name}"):
             machine = self._asked(host)
             if machine.active:
@@ -93,7 +114,6 @@ class FakeStandBy:
             replica = self._replica(machine, host)
             machine.database = self._migrated(replica, host)
             machine.stage = PremigrationStage.MIGRATED
-        return OnedbRun(0, 4.0, 50_000_000, ())
 
     def follow(
         self,
@@ -316,13 +336,19 @@ class FakeStandBy:
         return f"key of {host.name}"
 
     def arm_auto_restart(
-        self, old: SshTarget, new: SshTarget, *, host_keys: str, after_s: float
+        self,
+        old: SshTarget,
+        new: SshTarget,
+        *,
+        host_keys: str,
+        after_s: float,
+        is_incoming: bool = False,
     ) -> bool:
         with self._cluster.change(f"safeguard {old.name}", before_s=0.1):
             machine, asked = self._asked(old), self._cluster.machines.get(new.name)
             is_trusted = host_keys == f"key of {new.name}"
             machine.returns = (
-                (self._cluster.clock.now() + after_s, new.name) if is_trusted else None
+                (self._cluster.clock.now() + after_s, new.name, is_incoming) if is_trusted else None
             )
             self._safeguarded.add(old.name)
         return is_trusted and asked is not None and asked.reachable and asked.ready
@@ -330,6 +356,13 @@ class FakeStandBy:
     def cancel_auto_restart(self, old: SshTarget) -> None:
         with self._cluster.change(f"relieve {old.name}"):
             self._asked(old).returns = None
+
+    def decide(self, host: SshTarget, *, release: bool) -> bool:
+        with self._cluster.change(f"decide {host.name}"):
+            machine = self._asked(host)
+            if machine.given_up is None:
+                machine.given_up = not release
+        return not machine.given_up
 
     def give_up(self, host: SshTarget) -> None:
         with self._cluster.change(f"give up {host.name}"):
@@ -349,9 +382,11 @@ class FakeStandBy:
             if new is None or not new.ready or not new.reachable:
                 continue  # it asks again
             new.given_up = new.given_up is not False
-            machine.returns = None
-            if new.given_up:
+            is_incoming, machine.returns = machine.returns[2], None
+            if new.given_up != is_incoming:
                 self._cluster.frontends.start_now(SshTarget(name, ""))
+            elif is_incoming:
+                self._cluster.keeper.end(name)
         for name in [name for name, at in self._lead_by.items() if at <= now]:
             del self._lead_by[name]
             if name in self._cluster.raft.oneds and not machines[name].holds_vip:

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# Log in to another front-end as oneadmin.
-: "${address:?}" "${ssh_port:?}"
+# Log in to another front-end as oneadmin. An empty address is this machine.
+: "${address?}" "${ssh_port:?}"
 host_keys=/var/lib/onebaton-cut/host-keys
 
 ssh_options() {
@@ -11,6 +11,7 @@ ssh_options() {
 # Run the script from standard input there.
 ask() {
   local timeout_s=$((10 * ${DEADLINE_FACTOR:-1}))
+  if [ -z "$address" ]; then bash -euo pipefail; return; fi
   # shellcheck disable=SC2046 # several words
   runuser -u oneadmin -- timeout "$timeout_s" ssh $(ssh_options) "oneadmin@$address" \
     bash -euo pipefail

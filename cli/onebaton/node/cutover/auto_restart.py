@@ -6,8 +6,6 @@ from onebaton import shell
 from onebaton.model.node import SshTarget
 from onebaton.node.cutover.new_nodes import NewNodes
 
-#: For an old server's question whether the new one was released.
-ASK_NEW_NODE_S = 10.0
 DECISION = shell.script("node/cutover/decision.sh")
 
 
@@ -21,25 +19,37 @@ class SshAutoRestart:
         return self.nodes.run(host, f"{DECISION}open_decision", "preparing the cut-over")
 
     def arm_auto_restart(
-        self, old: SshTarget, new: SshTarget, *, host_keys: str, after_s: float
+        self,
+        host: SshTarget,
+        successor: SshTarget,
+        *,
+        host_keys: str,
+        after_s: float,
+        is_incoming: bool = False,
     ) -> bool:
-        return_script = self.nodes.script(
+        nodes, start = self.nodes, shell.script("node/service/start.sh", address=host.address)
+        address = "" if host == successor else nodes.ssh.resolve(successor.address)
+        return_script = nodes.script(
             "node/cutover/return.sh",
-            address=new.address,
+            address=address,
             after_s=f"{after_s:.0f}",
-            ask_s=f"{ASK_NEW_NODE_S * self.nodes.ssh.deadline_factor:.0f}",
-            new=new.name,
+            successor=successor.name,
             decide=f"{DECISION}decide given-up",
-            start=shell.script("node/service/start.sh", address=old.address),
+            if_released=start if is_incoming else ":",
+            if_given_up=nodes.script("node/service/end_waiting.sh") if is_incoming else start,
         )
-        text = self.nodes.script(
-            "node/cutover/safeguard.sh", address=new.address, return_script=return_script
+        text = nodes.script(
+            "node/cutover/safeguard.sh", address=address, return_script=return_script
         )
-        output = self.nodes.run(old, text, "arming the automatic restart", stdin=host_keys)
+        output = nodes.run(host, text, "arming the automatic restart", stdin=host_keys)
         return output.strip() == "answered"
 
-    def cancel_auto_restart(self, old: SshTarget) -> None:
-        self.nodes.run(old, f"{DECISION}relieve", "cancelling the automatic restart")
+    def cancel_auto_restart(self, host: SshTarget) -> None:
+        self.nodes.run(host, f"{DECISION}relieve", "cancelling the automatic restart")
+
+    def decide(self, host: SshTarget, *, release: bool) -> bool:
+        text = f"{DECISION}decide {'released' if release else 'given-up'}"
+        return self.nodes.run(host, text, "deciding which servers serve").strip() == "released"
 
     def give_up(self, host: SshTarget) -> None:
         self.nodes.run(host, f"{DECISION}give_up", "aborting the cut-over")

@@ -1,13 +1,15 @@
 """The premigrated copies of a cut-over, and the file that holds their stage."""
 
 import time
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Hashable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import PurePosixPath
 
 from onebaton import shell
-from onebaton.errors import StepFailedError
+from onebaton.errors import OnebatonError, StepFailedError
+from onebaton.lists import grouped
 from onebaton.model.cutover import Batch, OnedbRun
 from onebaton.model.facts import LogPosition, PremigrationStage
 from onebaton.model.node import SshTarget
@@ -16,11 +18,16 @@ from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S, NewNodes
 from onebaton.node.cutover.premigration import Premigration
 from onebaton.node.database.mariadb import Names, Session, standby_names
 from onebaton.node.raft import raft_log, row_sync
+from onebaton.node.seeding.seed import dump_script
+from onebaton.node.seeding.seed_pipes import SeedByPipes
+from onebaton.parallel import on_all, repeating
 from onebaton.plural import plural
 from onebaton.ports import Reporter
 
 #: The file on a node that holds its ``PremigrationStage``.
 STAGE_FILE = "/var/lib/onebaton/ahead"
+#: Between two rounds in the background. Each starts a migrator on every node.
+SYNC_PAUSE_S = 60.0
 Connections = tuple[Session, Premigration]
 
 
@@ -41,18 +48,56 @@ class SshCopies:
     def _names(self) -> Names:
         return standby_names(self.nodes.database.name)
 
-    def begin(self, host: SshTarget, *, timeout_s: float) -> OnedbRun:
+    def begin(self, *hosts: SshTarget, timeout_s: float) -> OnedbRun:
+        seeds = on_all(hosts, partial(self._set_aside, timeout_s=timeout_s))
+        equal = grouped((seed, host) for host, seed in seeds.items()).values()
+        others = {first: rest for first, *rest in equal}
+        return on_all([*others], lambda one: self._migrate(one, others[one], timeout_s))[hosts[0]]
+
+    def _set_aside(self, host: SshTarget, *, timeout_s: float) -> Hashable:
+        """Returns what identifies the seed's content."""
         self._bookmarks.pop(host, None)
         text = self.nodes.script("node/cutover/set_aside.sh")
         self.nodes.run(host, text, "setting the seed aside", timeout_s=timeout_s)
         with self._copy(host, timeout_s) as copy:
             copy.track_changes()
+        position, checksums = self.replica_checksums(host)
+        return position, frozenset(checksums.items())
+
+    def _migrate(self, host: SshTarget, others: Sequence[SshTarget], timeout_s: float) -> OnedbRun:
+        with self._copy(host, timeout_s) as copy:
             copy.duplicate()
             run = copy.upgrade()
             copy.verify_empty_batch()
-            copy.make_ready()
-        self.set_stage(host, PremigrationStage.MIGRATED)
+        if others:
+            ssh, script = self.nodes.ssh, dump_script(self._names.migrated, "gzip")
+            dump = ssh.pipe(host, script, stdin=False, timeout_s=timeout_s)
+            load = self.nodes.script("node/cutover/load_migrated.sh")
+            SeedByPipes(ssh, self.reporter).fill(
+                host.name, dump, others, load, timeout_s=timeout_s, doing="copying the result to"
+            )
+
+        def finish(one: SshTarget) -> None:
+            with self._copy(one, timeout_s) as copy:
+                copy.make_ready()
+            self.set_stage(one, PremigrationStage.MIGRATED)
+
+        on_all([host, *others], finish)
         return run
+
+    def keeping_in_sync(
+        self, source: SshTarget, hosts: Sequence[SshTarget], *, timeout_s: float
+    ) -> AbstractContextManager[None]:
+        def follow_all() -> bool:
+            try:
+                for host in hosts:
+                    self.follow(source, host, timeout_s=timeout_s)
+            except OnebatonError as error:
+                self.reporter.warn(f"the new nodes catch up only in the cut: {error.message}")
+                return False
+            return True
+
+        return repeating(follow_all, pause_s=SYNC_PAUSE_S)
 
     def follow(
         self, source: SshTarget, host: SshTarget, *, up_to: int | None = None, timeout_s: float

@@ -23,6 +23,21 @@ end_work() {
   done
 }
 
+# create_like ORIGINAL NAME USER: replace NAME by an empty database with that character set, for the user.
+create_like() {
+  local charset collation
+  read -r charset collation < <(sql "$1" -e 'SELECT @@character_set_database, @@collation_database')
+  sql -e "DROP DATABASE IF EXISTS \`$2\`;
+    CREATE DATABASE \`$2\` CHARACTER SET $charset COLLATE $collation;
+    GRANT ALL PRIVILEGES ON \`$2\`.* TO '$3'@'localhost'"
+}
+
+# load_dump DATABASE: load the packed dump on standard input; gzip fails if it is cut short. The client
+# would print a failed statement, with its data.
+load_dump() {
+  gzip -d | sql "$1" 2>&1 >/dev/null | sed -unE 's/^(ERROR .{0,500}).*/\1/p' >&2
+}
+
 # drop_databases USER DATABASE…: drop databases, and the user's permissions on them.
 drop_databases() {
   local name user=$1

@@ -7,6 +7,8 @@
 # whichever was written first. An old server starts only after it has read "given-up" there; it
 # stays down while the new node is unreachable.
 #
+# A rollback uses the same file with the generations exchanged, on the old leader's machine.
+#
 # The old servers ask over ssh as oneadmin, because front-ends share that user's keys. The directory
 # therefore belongs to oneadmin, while only root can use /var/lib/onebaton.
 source ../access/errors.sh

@@ -1,18 +1,19 @@
 # shellcheck shell=bash
-# On an old server: restart oned if the new server was not released within after_s seconds.
-: "${after_s:?}" "${ask_s:?}" "${new:?}"
-# Scripts: to decide on the new node, and to start oned on this machine.
-: "${decide:?}" "${start:?}"
+# After after_s seconds, ask the next leader's machine which generation serves, and act on that.
+: "${after_s:?}" "${successor:?}"
+# Scripts: to decide there, and for each decision on this machine.
+: "${decide:?}" "${if_released:?}" "${if_given_up:?}"
 source ask_new_node.sh
 
 set -uo pipefail
 sleep "$after_s"
 until decision=$(ask <<< "$decide") && [ -n "$decision" ]; do
-  echo "$new does not report whether it serves: this server stays down until it does"
+  echo "$successor does not report whether it serves: this server stays down until it does"
   sleep 5
 done
-echo "the cut-over to $new is $decision"
-if [ "$decision" = given-up ]; then
-  bash -euo pipefail -c "$start"
-fi
+echo "the cut to $successor is $decision"
+case $decision in
+  released) bash -euo pipefail -c "$if_released";;
+  given-up) bash -euo pipefail -c "$if_given_up";;
+esac
 rm -f /var/lib/onebaton/return /var/lib/onebaton-cut/host-keys

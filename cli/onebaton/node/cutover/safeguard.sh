@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# On an old server: install a unit that restarts oned if the cut-over is aborted, even after a
-# reboot. Reads the new node's ssh host keys from stdin; prints "answered" if it is reachable.
+# Install a unit that runs return.sh, even after a reboot. Reads the next leader's ssh host keys from
+# stdin; prints "answered" if it is reachable.
 : "${return_script:?}"
 source decision.sh
 source ask_new_node.sh
@@ -16,7 +16,7 @@ sed 's/^/new-node /' > /var/lib/onebaton-cut/host-keys
 file=/etc/systemd/system/onebaton-return.service
 cat > $file.$$ <<'UNIT'
 [Unit]
-Description=Start this OpenNebula server again if the cut-over to the next release was aborted
+Description=Start this OpenNebula server if an interrupted cut-over or rollback needs it
 ConditionPathExists=/var/lib/onebaton/return
 StartLimitIntervalSec=0
 

@@ -9,10 +9,15 @@
 # admitted  Other servers can call it. The leader's first call makes it a follower, and it reads its
 #           log again. Then the row is released, the firewall rules go, and the unit is enabled.
 #
+# In a rollback all servers of a zone wait: they are held. Once cutover/decision.sh has released their
+# future leader, it stands for election at once, and its first call makes the others followers.
+#
 # If anything else happens, oned is stopped and masked.
 : "${vips:?}" "${address:?}" "${port:?}" "${database:?}" "${timeout_ms:?}" "${attempts:?}"
 # A server that the zone lists is admitted after this many seconds, even if onebaton was killed.
 : "${admit_after_s:?}"
+# Empty, leader or follower. A held server never admits itself, and ends after held_s seconds.
+: "${held_as?}" "${held_s:?}"
 source unit.sh
 
 declare -i term  # set by start_waiting.sh
@@ -58,6 +63,25 @@ send_heartbeat() {
   call one.zone.replicate "$parameters"
 }
 
+# A vote request of a later term makes it read its log again, but leaves its election timer expired. It
+# refuses the vote, because the request names an empty log.
+stand_for_election() {
+  local parameters
+  printf -v parameters '<param><value><%s>%s</%s></value></param>' i4 $((term + 1)) i4 i4 0 i4 i8 0 i8 i4 0 i4
+  call one.zone.voterequest "$parameters" &
+  for _ in $(seq 100); do
+    read_status
+    [ "$role" != $follower ] || break
+    pause
+  done
+}
+
+is_released() {
+  local decision=''
+  { read -r decision < /var/lib/onebaton-cut/decision; } 2>/dev/null || true
+  [ "$held_as $decision" = 'leader released' ]
+}
+
 # Sleep a moment; fail if oned or the client that holds the row has ended.
 pause() {
   local status=0
@@ -92,14 +116,18 @@ until [ "$role $seen_term" = "$candidate $term" ]; do
 done
 restore_lock_wait
 if [ -e $waiting/outside ]; then sql "$database" < $waiting/outside; fi
+# These would keep the hooks and clusters of this moment. The leader's hook starts them again.
+[ -z "$held_as" ] || stop_leader_services
 set_waiting_state ready
 
-admit_at=$((SECONDS + admit_after_s))
+ready_at=$SECONDS
 for (( look = 0; ; look++ )); do
   pause
+  if is_released; then break; fi
+  [[ -z $held_as || $SECONDS -lt $((ready_at + held_s)) ]] || exit 1
   read -r state < $waiting/state
   if [ "$state" = ready ]; then
-    if [ ! -e $waiting/outside ] && [ $SECONDS -ge $admit_at ]; then admit; fi
+    if [[ -z $held_as && ! -e $waiting/outside && $SECONDS -ge $((ready_at + admit_after_s)) ]]; then admit; fi
     [ $((look % 20)) = 0 ] || continue
   fi
   read_status
@@ -108,8 +136,14 @@ for (( look = 0; ; look++ )); do
   [ "${seen_term:-$term}" = "$term" ]
 done
 
-# A leader's call with a higher term waits at the row too, before it restarts the election timer.
-send_heartbeat
+if [ "$held_as" = leader ]; then
+  is_released
+  stand_for_election
+  nft flush table inet onebaton_waiting
+else
+  # A leader's call with a higher term waits at the row too, before it restarts the election timer.
+  send_heartbeat
+fi
 is_following=yes
 echo 'ROLLBACK;' >&"${row[1]}"
 [ ! -e $waiting/one ] || mv -f $waiting/one /var/lock/one/one

@@ -22,6 +22,8 @@ from onebaton.waiting import Pending, wait_for
 START_ATTEMPTS = 3
 #: A waiting server that the zone lists admits itself this long after it is ready.
 ADMIT_AFTER_S = 60
+#: A held server ends this long after it is ready, unless it was released: its run has died.
+HELD_S = 900
 #: This much of a stop's time is reserved for SIGKILL and cleaning up.
 SIGKILL_RESERVE_S = 30.0
 #: Seconds in which a server that is stopped permanently answers requests in progress.
@@ -73,15 +75,34 @@ class OnedService(NodeAdapter):
             object_xml.statement(database, self.config.zone.id, servers, enabled=False)
             for servers in lists
         ]
+        self._start_keeper(host, term, statements)
+
+    def start_held(self, host: SshTarget, *, leads: bool, serving: Sequence[str]) -> None:
+        self._start_keeper(host, 1, (), "leader" if leads else "follower", serving)
+
+    def _start_keeper(
+        self,
+        host: SshTarget,
+        term: int,
+        statements: Sequence[str],
+        held_as: str = "",
+        serving: Sequence[str] = (),
+    ) -> None:
         keeper = self._script(
             "node/service/keep_waiting.sh",
             address=host.address,
             timeout_ms=f"{(self.config.timeouts.start_s + SHORT_TIMEOUT_S) * 1000:.0f}",
             attempts=START_ATTEMPTS,
             admit_after_s=ADMIT_AFTER_S,
+            held_as=held_as,
+            held_s=round(HELD_S * self.config.deadline_factor),
         )
         script = self._script(
-            "node/service/start_waiting.sh", address=host.address, term=term, keeper=keeper
+            "node/service/start_waiting.sh",
+            address=host.address,
+            term=term,
+            keeper=keeper,
+            serving=", ".join(serving),
         )
         stdin = "".join(f"{statement}\n" for statement in statements).encode()
         self._run_slow(host, script, "starting oned as a waiting server", stdin=stdin)

@@ -8,6 +8,8 @@
 : "${vips:?}" "${address:?}" "${port:?}" "${grpc_port:?}" "${database:?}" "${keeper:?}"
 # The term in which the server waits.
 : "${term:?}"
+# Addresses of another generation, which this machine's clients can still call; with commas.
+: "${serving?}"
 source unit.sh
 
 command -v nft >/dev/null ||
@@ -27,6 +29,8 @@ announce "$address"
 
 mkdir -m 700 $waiting
 : > $waiting/lock
+exception=''
+[ -z "$serving" ] || exception="ip daddr { $serving } accept"
 nft -f - <<RULES
 table inet onebaton_waiting
 delete table inet onebaton_waiting
@@ -37,6 +41,7 @@ table inet onebaton_waiting {
   }
   chain output {
     type filter hook output priority 0; policy accept;
+    $exception
     oifname != "lo" tcp dport { $port, $grpc_port } reject with tcp reset
   }
 }

@@ -77,6 +77,10 @@ class SshReversal(Reversal):
             closing.callback(on_each, sides.old, partial(self._put_back, cutover=""))
             yield SshConversion(self.machines, sides, obstacles, closing)
 
+    def can_hold(self, old: SshTarget) -> bool:
+        script = "if nft list tables &>/dev/null; then echo yes; fi"
+        return bool(self.machines.nodes.run(old, script, "looking for nftables").strip())
+
     def put_back(self, old: SshTarget, record: CutoverRecord) -> None:
         self._put_back(old, record.id)
 

@@ -6,12 +6,12 @@ from functools import cached_property, partial
 
 from onebaton import shell
 from onebaton.lists import name_some
-from onebaton.model.cutover import ONEDB_TIMEOUT_S
+from onebaton.model.cutover import ONEDB_TIMEOUT_S, SETTINGS
 from onebaton.model.node import SshTarget
 from onebaton.node.access.archives import read_archive
 from onebaton.node.database.mariadb import sql
 from onebaton.node.database.tables import Table
-from onebaton.parallel import on_all
+from onebaton.parallel import in_background, on_all
 from onebaton.plural import plural
 from onebaton.rollback.databases.converter import Converter
 from onebaton.rollback.databases.machines import Machines
@@ -33,6 +33,9 @@ class SshConversion:
         self._obstacles, self._follower = obstacles, Follower(machines.nodes, closing)
         #: For each written row that the API can read, that call and the object's name.
         self._written: dict[tuple[str, str], tuple[str, str]] = {}
+        #: Written since the activation.
+        self._tables: set[str] = set()
+        self._copied: tuple[str, bytes] | None = None
 
     @cached_property
     def _copies(self) -> OldDatabases:
@@ -58,6 +61,7 @@ class SshConversion:
     def _write(self, table: Table, rows: Mapping[str, Row | None]) -> None:
         self._copies.write(table, rows)
         for key, row in rows.items():
+            self._tables.add(table.name)
             if row is not None and (call := call_that_reads(row)):
                 self._written[table.name, key] = call, str(row)
             else:
@@ -69,15 +73,22 @@ class SshConversion:
             Proof(self._machines, self._sides, self._obstacles.chain),
         )
         emptied = [*self._empty_void_tables()]
-        with self._follower.next_round(source, ONEDB_TIMEOUT_S) as (new, scope):
+        with ExitStack() as snapshot:
+            new, scope = snapshot.enter_context(self._follower.next_round(source, ONEDB_TIMEOUT_S))
             refuse_obstacles(self._converter.convert(new, scope))
-            differing, declared = proof.migrate_again(new)
-        refuse_obstacles(differing)
-        catch_up = partial(self.follow, source, timeout_s=ONEDB_TIMEOUT_S)
-        catch_up()
-        refuse_obstacles(proof.run_fsck(catch_up))
-        calls = dict(self._written.values())
-        refuse_obstacles(proof.read_objects(calls))
+            calls = dict(self._written.values())
+            round_trip = snapshot.enter_context(in_background(partial(proof.migrate_again, new)))
+            unreadable = snapshot.enter_context(in_background(partial(proof.read_objects, calls)))
+
+            def catch_up() -> None:
+                """The copies must not change while the other proofs read them."""
+                refuse_obstacles(round_trip.result()[0])
+                snapshot.close()
+                self.follow(source, timeout_s=ONEDB_TIMEOUT_S)
+
+            errors = proof.run_fsck(catch_up)
+            differing, declared = round_trip.result()
+        refuse_obstacles(differing or errors or unreadable.result())
         proved = DetailNote(
             "proved before the downtime: the migrator reproduces the new database, the old fsck "
             f"finds nothing new, and the old oned reads {plural(len(calls), 'changed object')}"
@@ -96,17 +107,27 @@ class SshConversion:
         with self._copies.limit(timeout_s), self._follower.next_round(source, timeout_s) as found:
             refuse_obstacles(self._converter.convert(*found))
 
-    def activate(self, source: SshTarget) -> None:
+    def activate(self) -> None:
+        machines, sides = self._machines, self._sides
+        script = machines.script("rollback/databases/activate.sh", cutover=sides.record.id)
+        on_all(sides.old, partial(machines.run, script=script, what="exchanging the database"))
+        self._copies = machines.connect(sides, "own", self._closing, may_write=True)
+        self._converter.old = self._copies
+        self._tables.clear()
+
+    def copy_secrets(self, source: SshTarget) -> None:
         machines, nodes, sides = self._machines, self._machines.nodes, self._sides
         what = f"reading the secrets of {source.name}"
         secrets = read_archive(nodes.ssh, source, shell.script("node/config/pack_secrets.sh"), what)
         listing, what = sql("rollback/databases/interrupted.sql"), "listing running operations"
         running = () if sides.has_log else nodes.own(source).rows(listing, what=what)
         script = machines.script(
-            "rollback/databases/activate.sh",
-            cutover=sides.record.id,
+            "rollback/databases/take_secrets.sh",
             interrupted="".join("\t".join(row) + "\n" for row in running),
         )
-        on_all(
-            sides.old, lambda old: nodes.run(old, script, "exchanging the database", stdin=secrets)
-        )
+        if self._copied != (script, secrets):
+            on_all(sides.old, lambda old: nodes.run(old, script, "copying secrets", stdin=secrets))
+            self._copied = script, secrets
+
+    def has_new_settings(self) -> bool:
+        return SETTINGS in self._tables

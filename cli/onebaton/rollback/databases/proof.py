@@ -1,4 +1,7 @@
-"""Proves a converted database with OpenNebula's own programs, while the new generation serves."""
+"""Proves a converted database with OpenNebula's own programs, while the new generation serves.
+
+The three proofs run at the same time, each on another machine if there are enough.
+"""
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -124,7 +127,7 @@ class Proof:
 
     def read_objects(self, calls: Mapping[str, str]) -> Sequence[Finding]:
         """Let the old ``oned`` read objects; ``calls`` has the name of each by its call."""
-        machines, nodes, old = self.machines, self.machines.nodes, self.sides.old[0]
+        machines, nodes, old = self.machines, self.machines.nodes, self.sides.old[-1]
         what = f"reading {plural(len(calls), 'changed object')} with the old oned"
         machines.reporter.progress(f"{what} on {old.name}")
         session = nodes.run(self.sides.new[0], "head -n 1 /var/lib/one/.one/one_auth", "logging in")

@@ -1,0 +1,34 @@
+"""Before a cut in either direction: one generation serves again by itself if the run dies."""
+
+from collections.abc import Sequence
+
+from onebaton.model.node import SshTarget
+from onebaton.parallel import on_all, on_each
+from onebaton.rollout.steps.step import StepContext
+
+
+def arm_auto_restart(
+    ctx: StepContext,
+    successor: SshTarget,
+    *,
+    outgoing: Sequence[SshTarget],
+    incoming: Sequence[SshTarget] = (),
+    after_s: float,
+) -> None:
+    """The ``incoming`` servers start if the successor was released in time, else the others."""
+    hosts = [*outgoing, *incoming]
+    on_all(hosts, ctx.auto_restart.cancel_auto_restart)
+    host_keys = ctx.auto_restart.open_decision(successor)
+
+    def arm(host: SshTarget) -> bool:
+        return ctx.auto_restart.arm_auto_restart(
+            host, successor, host_keys=host_keys, after_s=after_s, is_incoming=host in incoming
+        )
+
+    for host, answer in on_each(hosts, arm).items():
+        if answer is not True:
+            why = f"it cannot ask {successor.name} over ssh as oneadmin"
+            ctx.reporter.warn(
+                f"if this run dies in the downtime, {host.name} stays down until the same command "
+                f"is run again: {answer.message if answer else why}"
+            )

@@ -1,0 +1,81 @@
+"""The old servers before a rollback's downtime: running, but unable to elect a leader.
+
+They are waiting servers (``node/service/keep_waiting.sh``), and keep their own ids and settings.
+"""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+from typing import Self
+
+from onebaton.cutover.downtime import timed, wait_first_write
+from onebaton.cutover.new_leader import LEAD_S, POLL_S, stop_and_mask_all
+from onebaton.cutover.old_generation import OldGeneration
+from onebaton.errors import DeadlineError
+from onebaton.model.node import SshTarget
+from onebaton.model.zone import majority
+from onebaton.parallel import on_all, on_each
+from onebaton.rollback.ports import Reversal
+from onebaton.rollout.steps.admission import FIRST_TERM
+from onebaton.rollout.steps.proof import leads
+from onebaton.waiting import Pending
+
+
+@dataclass(frozen=True, slots=True)
+class HeldServers:
+    """``hosts`` is empty if the old servers have to start in the downtime."""
+
+    old: OldGeneration
+    hosts: tuple[SshTarget, ...] = ()
+
+    @classmethod
+    def start(cls, old: OldGeneration, new: Sequence[SshTarget], reversal: Reversal) -> Self:
+        """Raises an error unless a majority starts: the new generation still serves."""
+        ctx, service = old.ctx, old.ctx.frontends.service
+        # A single server needs no vote, so no firewall could keep it from leading.
+        if len(old.hosts) == 1:
+            return cls(old)
+        if lacking := [
+            h.name for h, can in on_all(old.hosts, reversal.can_hold).items() if not can
+        ]:
+            names = ", ".join(lacking)
+            ctx.reporter.warn(f"the old servers start in the downtime: {names} cannot use nftables")
+            return cls(old)
+        # Its machine may still have the release of an earlier cut.
+        ctx.auto_restart.open_decision(old.source)
+        serving = [*(host.address for host in new), *(vip.address for vip in ctx.vips)]
+
+        def hold(host: SshTarget) -> None:
+            service.start_held(host, leads=host == old.source, serving=serving)
+            service.wait_admissible(host, timeout_s=ctx.timeouts.start_s)
+
+        ctx.reporter.progress("starting the old servers as stand-bys")
+        errors = {host: error for host, error in on_each(old.hosts, hold).items() if error}
+        ready = tuple(host for host in old.hosts if host not in errors)
+        for host, error in errors.items():
+            if len(ready) < majority(len(old.hosts)):
+                raise error
+            ctx.reporter.warn(f"{host.name} is not held as a stand-by: {error.message}")
+        ready = ready if old.source in ready else ()
+        stop_and_mask_all(ctx, [host for host in old.hosts if host not in ready])
+        return cls(old, ready)
+
+    def admit_followers(self) -> None:
+        """Only their leader would call them, and it cannot before its release."""
+        admit = partial(self.old.ctx.frontends.service.admit, term=FIRST_TERM)
+        on_all([host for host in self.hosts if host != self.old.source], admit)
+
+    def wait_until_serving(self) -> None:
+        """After the release. If a held server has ended, the caller's start of all repairs that."""
+        if not self.hosts:
+            return
+        ctx, leader = self.old.ctx, self.old.leader
+        with suppress(DeadlineError), timed(ctx, "rolling back", "old leader serves"):
+            ctx.wait_for(
+                f"{leader.name} to lead",
+                lambda: leads(ctx, leader) or Pending("it stands for election"),
+                timeout_s=LEAD_S * ctx.deadline_factor,
+                interval_s=POLL_S,
+            )
+            wait_first_write(ctx)

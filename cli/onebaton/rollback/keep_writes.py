@@ -1,0 +1,190 @@
+"""The rollback that keeps the writes: a cut in the other direction.
+
+While the new generation serves, the old servers get converted databases and are held on them. The
+downtime only stops the new servers, converts the last rows, and releases the old leader. As in a
+cut-over, that release is one decision on the next leader's machine. If this run dies before it, the
+new servers start again by themselves; after it, the old ones do.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass
+from functools import partial
+
+from onebaton.cutover.auto_restart import arm_auto_restart
+from onebaton.errors import (
+    DeadlineError,
+    OnebatonError,
+    RefusedError,
+    StepFailedError,
+    UnavailableError,
+)
+from onebaton.localfiles.mover import list_holders
+from onebaton.model.cutover import CutoverRecord, CutoverState, RollbackMethod
+from onebaton.model.node import SshTarget
+from onebaton.model.world import World
+from onebaton.parallel import in_background, on_all, on_each
+from onebaton.rollback.held import HeldServers
+from onebaton.rollback.methods import Method, Switch, remove_new_rules
+from onebaton.rollback.model import Sides
+from onebaton.rollback.ports import Conversion, Reversal
+from onebaton.rollback.undo import undo
+from onebaton.rollout.steps.files import FileHandOver
+from onebaton.rollout.steps.step import StepContext
+
+#: Before the downtime, rounds of conversion are repeated until one is this short, or this often.
+SHORT_ROUND_S, MAX_ROUNDS = 1.0, 4
+#: Of the database, that a machine holds at a time besides its own.
+COPIES = 2
+#: Seconds from the arming of the automatic restart, in which the old leader has to be released.
+RELEASE_S = 40.0
+_OLD_QUOTAS = (
+    "the default quotas were changed during the rollback, and the old servers still use the "
+    "previous ones: restart opennebula.service on one of them after another"
+)
+
+
+@dataclass(frozen=True)
+class KeepWrites(Method):
+    kind = RollbackMethod.KEEP
+    result = "every write since the cut kept"
+    reversal: Reversal
+    #: Refuses if the old servers lack something. Users may have added it during the proofs.
+    require_cloud: Callable[[World, CutoverRecord], object]
+
+    @contextmanager
+    def switching(self, switch: Switch) -> Iterator[Sequence[str]]:
+        ctx, source = switch.ctx, switch.sides.new[0]
+        _require_space(ctx, switch.sides)
+        with ExitStack() as afterwards:
+            conversion = afterwards.enter_context(self.reversal.convert(switch.sides))
+            notes = [*conversion.prepare()]
+            self.require_cloud(switch.world, switch.record)
+            files = _copy_files_back(switch)
+            conversion.follow(source, timeout_s=ctx.timeouts.catch_up_s)
+            switch.record_exchange()
+            with self._undoing_on_error(switch):
+                conversion.activate()
+                conversion.copy_secrets(source)
+                held = HeldServers.start(switch.old, switch.new.hosts, self.reversal)
+                _catch_up(ctx, conversion, source)
+                look_again = afterwards.enter_context(switch.quiesce())
+                files.require_little_left()
+                leader = switch.new.find_leader()
+                held.admit_followers()
+                limit_s = _arm(switch, is_serving=leader is not None)
+                conversion.follow(leader or source, timeout_s=ctx.timeouts.catch_up_s)
+                look_again()
+                if ctx.auto_restart.is_abandoned(switch.old.source):
+                    raise _explain_late(limit_s)
+                switch.begin(self.kind, notes)
+                _transfer_last_writes(switch, conversion, files, leader, limit_s)
+            self._release(switch, limit_s)
+            held.wait_until_serving()
+            on_each(switch.new.hosts, ctx.auto_restart.cancel_auto_restart)
+            yield notes + [_OLD_QUOTAS] * (bool(held.hosts) and conversion.has_new_settings())
+
+    def _release(self, switch: Switch, limit_s: float) -> None:
+        """Without an answer nothing is undone: the machines act on the decision by themselves."""
+        with switch.timed("old leader released"):
+            is_released = switch.ctx.auto_restart.decide(switch.old.source, release=True)
+        if not is_released:
+            with self._undoing_on_error(switch):
+                raise _explain_late(limit_s)
+
+    @contextmanager
+    def _undoing_on_error(self, switch: Switch) -> Iterator[None]:
+        """Only for blocks in which the old leader cannot have been released."""
+        try:
+            yield
+        except OnebatonError as error:
+            with suppress(UnavailableError):
+                switch.ctx.require_lock()
+            switch.ctx.reporter.warn(f"the rollback is undone: {error.message}")
+            undo(switch.record, switch.old, switch.new, self.reversal)
+            if switch.record.state is not CutoverState.ROLLING_BACK:
+                raise
+            raise StepFailedError(
+                f"the rollback failed in its downtime, and was undone: {error.message}",
+                details=error.details,
+                resolution=error.resolution,
+            ) from error
+
+    def follow_up(self, switch: Switch) -> Sequence[str]:
+        return remove_new_rules(self.reversal, switch.sides.old[0])
+
+
+def _require_space(ctx: StepContext, sides: Sides) -> None:
+    """For the copies and their proofs. A full disk would stop a new server that still serves."""
+    facts = on_all((*sides.old, sides.prover), ctx.frontends.facts)
+    needed = COPIES * max(one.database_bytes for one in facts.values())
+    if short := [host.name for host, one in facts.items() if one.disk_free_bytes <= needed]:
+        raise RefusedError(
+            f"the converted database does not fit on {', '.join(short)}: nothing was changed",
+            resolution=f"Free {needed >> 20} MiB on the database's disk there, then run the same "
+            "command again.",
+        )
+
+
+def _copy_files_back(switch: Switch) -> FileHandOver:
+    """To the old leader, which wins the election unless another server's log is newer."""
+    mover, source = switch.ctx.mover, switch.sides.new[0]
+    mover.collect(source, [host for host in list_holders(switch.world) if host in switch.new.hosts])
+    # The old leader would use its copy from before the cut.
+    mover.warn_of_missing(source)
+    files = FileHandOver(mover, source, switch.sides.old[0])
+    files.include_shared(also_empty=len(switch.record.zone.servers) == 1)
+    for old in switch.sides.old:
+        mover.copy_logs(source, old)
+    files.copy_ahead()
+    return files
+
+
+def _catch_up(ctx: StepContext, conversion: Conversion, source: SshTarget) -> None:
+    for _ in range(MAX_ROUNDS):
+        begin = ctx.clock.monotonic()
+        conversion.follow(source, timeout_s=ctx.timeouts.catch_up_s)
+        if ctx.clock.monotonic() - begin <= SHORT_ROUND_S:
+            return
+
+
+def _explain_late(limit_s: float) -> DeadlineError:
+    return DeadlineError(
+        f"the old leader was not released within {limit_s:g} s",
+        resolution="Check which part was slow, then run the same command again. timeout_factor "
+        "raises this limit, up to rollout.max_outage_s.",
+    )
+
+
+def _arm(switch: Switch, *, is_serving: bool) -> float:
+    """Returns the time limit. A new generation that is down already is not started again."""
+    ctx, old = switch.ctx, switch.old
+    limit_s, outgoing = ctx.max_outage_s, []
+    if is_serving:
+        limit_s = min(limit_s, RELEASE_S * ctx.deadline_factor)
+        outgoing = [*switch.new.list_unparked().values()]
+    arm_auto_restart(ctx, old.source, outgoing=outgoing, incoming=old.hosts, after_s=limit_s)
+    return limit_s
+
+
+def _transfer_last_writes(
+    switch: Switch,
+    conversion: Conversion,
+    files: FileHandOver,
+    leader: SshTarget | None,
+    limit_s: float,
+) -> None:
+    if (source := switch.stop_new(leader)) is None:
+        raise StepFailedError(
+            "no readable new database is known to have every acknowledged write",
+            resolution="Recover the new servers' machines and MariaDB, then run the same command "
+            "again. To roll back without the writes: onebaton rollback --discard-writes",
+        )
+    with (
+        switch.timed("last writes converted"),
+        in_background(partial(files.finish, lambda: limit_s)) as copied,
+        in_background(partial(conversion.copy_secrets, source)) as secrets,
+    ):
+        conversion.follow(source, timeout_s=limit_s)
+        copied.result()
+        secrets.result()
