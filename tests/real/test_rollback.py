@@ -29,12 +29,12 @@ from tests.real.zone import Zone
 pytestmark = pytest.mark.timeout(3600)
 
 WORK_S = 300
-#: Lines of a rollback: in the proof, twice in the downtime, and while the old servers start.
+#: Lines of a rollback: in the proof, twice in the downtime, and after the release.
 KILLED_AT = (
     "with the old oned",
+    "rolling back: new servers stopped",
     "new servers stopped and masked: ",
-    "last writes converted: ",
-    "databases exchanged: (?s:.*)oned on .* to start",
+    "old leader released: ",
 )
 DISCARD = ("rollback", "--yes", "--discard-writes")
 ACCEPT = ("--accept-loss", "vm_pool")
