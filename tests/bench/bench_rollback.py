@@ -62,7 +62,7 @@ def add_machines(estate: Estate, machines: int) -> None:
 def fill_site(site: FileSite, machines: int) -> None:
     disk = f"DISK = [ IMAGE = {BASES[SSH_SYSTEM]} ]"
     site.call("template.allocate", f"NAME = {CANARY}\n{MACHINE}\n{disk}")
-    vm = site.call("vm.allocate", VM, True)
+    vm = site.call_as_user("vm.allocate", VM, True)
     site.complete(operations.place(site, vm, SYSTEM))
     site.complete(operations.undeploy(site, vm))
     copy_last_vm(site.estate, machines)

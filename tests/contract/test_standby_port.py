@@ -158,7 +158,8 @@ def assert_nothing_is_released(lab: NodeLab, problem: str) -> None:
 def test_every_method_is_called_on_an_unreachable_machine():
     ports = (Copies, StandBy, SingleFrontEnd, AutoRestart, Databases)
     methods = {name for port in ports for name in dir(port) if not name.startswith("_")}
-    assert methods == set(CALLS)
+    # That one only warns.
+    assert methods == {*CALLS, "keeping_in_sync"}
 
 
 @pytest.mark.parametrize("method", CALLS)

@@ -116,12 +116,12 @@ def test_nothing_is_made_final_while_either_generation_has_a_fault(kept: Trial):
 
 
 def test_a_rollback_that_fails_goes_on_with_a_majority(kept: Trial):
-    """First no majority of the old servers starts, then one of them still does not."""
+    """Without a majority of the old servers, the new ones are not stopped."""
     lab = kept.lab
     with server_does_not_start(lab, kept.old(3)):
         with server_does_not_start(lab, kept.old(2)):
-            told(confirmed(kept, "rollback"), FAILED, "cannot be restored: 1 of 3")
-        told(confirmed(kept, "finalize"), REFUSED, "cannot be finalized yet")
+            told(confirmed(kept, "rollback"), FAILED, "exited during startup")
+        wait_whole(lab, "b")
         outcome = confirmed(kept, "rollback")
     assert outcome.status == OK, outcome.err
     assert f"{lab.name}-a3 could not be started" in outcome.err

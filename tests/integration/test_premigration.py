@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 
 import pytest
 from tests.integration.cutover_ports import CutoverPorts
-from tests.integration.frontend_lab import Lab, endpoint, found_zone, front_ends
+from tests.integration.frontend_lab import Lab, endpoint, found_zone, front_ends, wait_for
 
 from onebaton.config.schema import DatabaseConfig
 from onebaton.errors import RefusedError, StepFailedError
@@ -220,6 +220,14 @@ def test_a_seed_is_set_aside_once(road):
     road.copies.begin(road.node, timeout_s=120)
     assert road.contents("opennebula_warm") == before
     assert road.unequal() == []
+
+
+def test_a_copy_is_kept_in_sync_in_the_background(road, monkeypatch):
+    monkeypatch.setattr("onebaton.node.cutover.copies.SYNC_PAUSE_S", 0.2)
+    position = road.lab.frontends.raft.log_position
+    with road.copies.keeping_in_sync(road.source, [road.node], timeout_s=60):
+        index = road.write("UPDATE template_pool SET other_u = 1 - other_u")
+        wait_for(lambda: position(road.node).last_applied == index, "the copy to follow")
 
 
 def test_changed_rows_of_every_kind_come_over(road):

@@ -94,6 +94,16 @@ def test_a_run_that_dies_and_is_not_repeated_leaves_one_generation_with_every_wr
     assert served == {False, True}
 
 
+def test_the_new_servers_are_not_stopped_unless_a_majority_of_the_old_ones_starts(cluster):
+    before, term = read_old(cluster), cluster.leader.term
+    for name in ("z-a1", "z-a3"):
+        cluster.machines[name].requires = GOAL.image.schema
+    with pytest.raises(StepFailedError, match="exited during startup"):
+        Tool(cluster, GOAL).rollback()
+    assert (read_old(cluster), cluster.leader.term) == (before, term)
+    assert_served_by_the_new(cluster, GOAL)
+
+
 def test_held_servers_of_a_dead_run_end_by_themselves(cluster):
     assert let_die(cluster, Tool(cluster, GOAL).rollback, "after admit z-a3")
     cluster.clock.sleep(HELD_S)

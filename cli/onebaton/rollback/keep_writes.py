@@ -79,6 +79,8 @@ class KeepWrites(Method):
                     raise _explain_late(limit_s)
                 switch.begin(self.kind, notes)
                 _transfer_last_writes(switch, conversion, files, leader, limit_s)
+                # A run that took the lock from this stalled one may have opened its own decision.
+                ctx.require_lock()
             self._release(switch, limit_s)
             held.wait_until_serving()
             on_each(switch.new.hosts, ctx.auto_restart.cancel_auto_restart)
