@@ -96,10 +96,11 @@ def test_a_run_that_dies_and_is_not_repeated_leaves_one_generation_with_every_wr
 
 def test_the_new_servers_are_not_stopped_unless_a_majority_of_the_old_ones_starts(cluster):
     before, term = read_old(cluster), cluster.leader.term
-    for name in ("z-a1", "z-a3"):
-        cluster.machines[name].requires = GOAL.image.schema
-    with pytest.raises(StepFailedError, match="exited during startup"):
-        Tool(cluster, GOAL).rollback()
+    with pytest.MonkeyPatch.context() as patch:
+        for name in ("z-a1", "z-a3"):
+            patch.setattr(cluster.machines[name], "requires", GOAL.image.schema)
+        with pytest.raises(StepFailedError, match="exited during startup"):
+            Tool(cluster, GOAL).rollback()
     assert (read_old(cluster), cluster.leader.term) == (before, term)
     assert_served_by_the_new(cluster, GOAL)
 
