@@ -60,11 +60,13 @@ def add_machines(estate: Estate, machines: int) -> None:
 
 
 def fill_site(site: FileSite, machines: int) -> None:
-    disk = f"DISK = [ IMAGE = {BASES[SSH_SYSTEM]} ]"
+    disk = f'DISK = [ IMAGE = {BASES[SSH_SYSTEM]} ]\nSCHED_DS_REQUIREMENTS = "ID = {SSH_SYSTEM}"'
     site.call("template.allocate", f"NAME = {CANARY}\n{MACHINE}\n{disk}")
     vm = site.call_as_user("vm.allocate", VM, True)
     site.complete(operations.place(site, vm, SYSTEM))
     site.complete(operations.undeploy(site, vm))
+    # oneadmin has no quotas, which the copies would make wrong.
+    site.call("vm.chown", vm, 0, 0)
     copy_last_vm(site.estate, machines)
 
 
