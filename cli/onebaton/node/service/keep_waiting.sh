@@ -66,10 +66,11 @@ send_heartbeat() {
 # A vote request of a later term makes it read its log again, but leaves its election timer expired. It
 # refuses the vote, because the request names an empty log.
 stand_for_election() {
-  local parameters
+  local parameters try
   printf -v parameters '<param><value><%s>%s</%s></value></param>' i4 $((term + 1)) i4 i4 0 i4 i8 0 i8 i4 0 i4
-  call one.zone.voterequest "$parameters" &
-  for _ in $(seq 100); do
+  for try in {0..99}; do
+    # oned loses a request now and then.
+    if [ $((try % 20)) = 0 ]; then call one.zone.voterequest "$parameters" & fi
     read_status
     [ "$role" != $follower ] || break
     pause

@@ -34,6 +34,7 @@ GRPC_PORT = $((own_port + 1))
 LISTEN_ADDRESS = "127.0.0.1"
 GRPC_LISTEN_ADDRESS = "127.0.0.1"
 HOSTNAME = "localhost"
+SESSION_EXPIRATION_TIME = 900
 FEDERATION = [ MODE = "STANDALONE", ZONE_ID = 0, SERVER_ID = -1, MASTER_ONED = "" ]
 CONF
   for kind in IM TM HM DATASTORE MARKET IPAM SCHED; do
@@ -57,17 +58,17 @@ until [ -n "$(ss -Hltn "sport = :$own_port")" ]; do
   sleep 0.2
 done
 
-# Prints the digits, and a full stop if the answer is complete.
+# send REQUEST SECONDS: print the digits, and a full stop if the answer is complete.
 send() {
   exec 3<> /dev/tcp/127.0.0.1/$own_port
   printf 'POST /RPC2 HTTP/1.0\r\nContent-Type: text/xml\r\nContent-Length: %s\r\n\r\n%s' ${#1} "$1" >&3
-  timeout "$start_s" grep -a -o -E '<boolean>[01]|<name>faultCode|</methodResponse>' <&3 |
+  timeout "$2" grep -a -o -E '<boolean>[01]|<name>faultCode|</methodResponse>' <&3 |
     sed 's,<name>.*,0,; s,</method.*,.,' | tr -d -c 01.
 }
 while IFS= read -r request; do
-  # oned closes about one connection in thousands without an answer.
-  for _ in 1 2 3; do
-    answer=$(send "$request") || true
+  # Now and then oned closes a connection without an answer, or leaves it open without one.
+  for limit_s in $((start_s / 20)) $((start_s / 5)) "$start_s" "$start_s"; do
+    answer=$(send "$request" "$limit_s") || true
     [[ $answer != *. ]] || break
   done
   echo "${answer%.}"
