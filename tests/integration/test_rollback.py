@@ -134,6 +134,16 @@ def test_a_failed_proof_changes_nothing(lab, reversal, sides, *, monkeypatch, fa
         assert ask(lab, host, left) == "opennebula"
 
 
+def test_the_quota_of_a_user_who_is_being_deleted_is_no_obstacle(lab, reversal, sides):
+    new = sides.new[0]
+    ask(lab, new, "INSERT INTO user_quotas SELECT 44, body FROM user_quotas LIMIT 1")
+    assert ask(lab, new, "SELECT MAX(user_oid) FROM user_quotas") == "44"
+    with reversal.convert(sides) as converting:
+        proved, *_ = converting.prepare()
+    ask(lab, new, "DELETE FROM user_quotas WHERE user_oid = 44")
+    assert "the old oned reads" in proved
+
+
 def test_converted_writes_are_served_and_can_be_put_back(lab, reversal, sides):
     (old, new), before = lab.hosts, read_old(lab)
     lab.sh(new, f"echo serveradmin:rotated > {SECRET_FILE}")

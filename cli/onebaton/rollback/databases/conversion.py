@@ -2,21 +2,21 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack
-from functools import cached_property, partial
+from functools import cache, cached_property, partial
 
 from onebaton import shell
 from onebaton.lists import name_some
 from onebaton.model.cutover import ONEDB_TIMEOUT_S, SETTINGS
 from onebaton.model.node import SshTarget
 from onebaton.node.access.archives import read_archive
-from onebaton.node.database.mariadb import sql
+from onebaton.node.database.mariadb import identifiers, sql
 from onebaton.node.database.tables import Table
 from onebaton.parallel import in_background, on_all
 from onebaton.plural import plural
 from onebaton.rollback.databases.converter import Converter
 from onebaton.rollback.databases.machines import Machines
 from onebaton.rollback.databases.old_databases import OldDatabases
-from onebaton.rollback.databases.proof import Proof, call_that_reads
+from onebaton.rollback.databases.proof import Proof, call_that_reads, find_owner
 from onebaton.rollback.databases.reading import Follower
 from onebaton.rollback.downgrade.obstacles import Obstacles
 from onebaton.rollback.model import Sides
@@ -76,7 +76,7 @@ class SshConversion:
         with ExitStack() as snapshot:
             new, scope = snapshot.enter_context(self._follower.next_round(source, ONEDB_TIMEOUT_S))
             refuse_obstacles(self._converter.convert(new, scope))
-            calls = dict(self._written.values())
+            calls = dict(self._list_calls())
             round_trip = snapshot.enter_context(in_background(partial(proof.migrate_again, new)))
             unreadable = snapshot.enter_context(in_background(partial(proof.read_objects, calls)))
 
@@ -94,6 +94,18 @@ class SshConversion:
             f"finds nothing new, and the old oned reads {plural(len(calls), 'changed object')}"
         )
         return (proved, *emptied, *declared)
+
+    def _list_calls(self) -> Iterator[tuple[str, str]]:
+        """A snapshot may fall between the deletion of an object and that of its parts."""
+
+        @cache
+        def list_ids(pool: str) -> set[str]:
+            query = f"SELECT oid FROM {identifiers([pool])}"  # noqa: S608 - quoted
+            return {oid for (oid,) in self._copies.reader.query(query)}
+
+        for (table, _), (call, name) in self._written.items():
+            if (owner := find_owner(table, call)) is None or owner[1] in list_ids(owner[0]):
+                yield call, name
 
     def _empty_void_tables(self) -> Iterator[str]:
         copies = self._copies

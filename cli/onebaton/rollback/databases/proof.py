@@ -48,6 +48,13 @@ def call_that_reads(row: Row) -> str | None:
     return f"{_INFO[row.table]} {int(row.id)}" if row.table in _INFO else None
 
 
+def find_owner(table: str, call: str) -> tuple[str, str] | None:
+    """The table and id of the object that ``call`` reads, if the row is only a part of it."""
+    if table not in ("history", "user_quotas", "group_quotas", "schedaction_pool"):
+        return None
+    return f"{call.partition('.')[0]}_pool", call.split()[1]
+
+
 @dataclass(frozen=True, slots=True)
 class Proof:
     machines: Machines
