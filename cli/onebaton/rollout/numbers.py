@@ -37,4 +37,4 @@ class StepNumbers:
         return self.ids[self._reached :]
 
     def count_left(self) -> int:
-        return len(self.ids) - self._reached
+        return len(self.list_left())

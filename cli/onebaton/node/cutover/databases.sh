@@ -23,13 +23,13 @@ end_work() {
   done
 }
 
-# create_like ORIGINAL NAME USER: replace NAME by an empty database with that character set, for the user.
+# create_like ORIGINAL NAME [USER]: replace NAME by an empty database with that character set, for the user.
 create_like() {
   local charset collation
   read -r charset collation < <(sql "$1" -e 'SELECT @@character_set_database, @@collation_database')
   sql -e "DROP DATABASE IF EXISTS \`$2\`;
-    CREATE DATABASE \`$2\` CHARACTER SET $charset COLLATE $collation;
-    GRANT ALL PRIVILEGES ON \`$2\`.* TO '$3'@'localhost'"
+    CREATE DATABASE \`$2\` CHARACTER SET $charset COLLATE $collation"
+  [ $# = 2 ] || sql -e "GRANT ALL PRIVILEGES ON \`$2\`.* TO '$3'@'localhost'"
 }
 
 # load_dump DATABASE: load the packed dump on standard input; gzip fails if it is cut short. The client

@@ -79,8 +79,9 @@ stand_for_election() {
 
 is_released() {
   local decision=''
+  [ "$held_as" = leader ] || return 1
   { read -r decision < /var/lib/onebaton-cut/decision; } 2>/dev/null || true
-  [ "$held_as $decision" = 'leader released' ]
+  [ "$decision" = released ]
 }
 
 # Sleep a moment; fail if oned or the client that holds the row has ended.

@@ -35,10 +35,8 @@ drop() {
 
 # create DATABASE: an empty one, with the character set of the own one.
 create() {
-  local charset collation
-  read -r charset collation < <(sql "$database" -e 'SELECT @@character_set_database, @@collation_database')
-  drop "$1"
-  sql -e "CREATE DATABASE \`$1\` CHARACTER SET $charset COLLATE $collation"
+  end_work "$1"
+  create_like "$database" "$1"
 }
 
 # moves FROM TO: print the clauses of RENAME TABLE for all tables, each with a comma.
