@@ -147,6 +147,8 @@ def test_the_quota_of_a_user_who_is_being_deleted_is_no_obstacle(lab, reversal, 
 def test_converted_writes_are_served_and_can_be_put_back(lab, reversal, sides):
     (old, new), before = lab.hosts, read_old(lab)
     lab.sh(new, f"echo serveradmin:rotated > {SECRET_FILE}")
+    for host in lab.hosts:
+        lab.sh(host, f"echo {host.name} | install -D /dev/stdin /var/lib/one/.ssh/id_backups")
     with reversal.convert(sides) as converting:
         converting.prepare()
         call(lab, new, "template.rename", 0, "renamed")
@@ -180,6 +182,8 @@ def test_converted_writes_are_served_and_can_be_put_back(lab, reversal, sides):
     for _ in range(2):
         reversal.put_back(old, sides.record)
         assert read_old(lab) == before
+    keys = lab.sh(old, "cat /var/lib/one/.ssh/id_backups /var/lib/onebaton/replaced-keys/id_backups")
+    assert keys.split() == [new.name, old.name]
 
 
 def test_discarding_names_and_locks_what_differs_and_reuses_no_id(lab, reversal, sides):

@@ -209,6 +209,24 @@ def test_converted_databases_can_be_abandoned_until_they_serve(cluster):
     assert {*cluster.leader.database.tables[TRAFFIC]} == before
 
 
+def test_converted_databases_that_have_served_are_not_abandoned_without_a_dump(cluster):
+    accept_loss(cluster)
+    assert let_die(cluster, Tool(cluster, GOAL).rollback, "after decide z-a2")
+    leave_alone(cluster, 10)
+    written = {*cluster.acknowledged}
+    assert written - cluster.machines["z-b1"].database.tables[TRAFFIC].keys()
+    for name in old_names(cluster):
+        cluster.kill(name)
+    served, cluster.reversal.failing = read_old(cluster), {"dump"}
+    with pytest.raises(RefusedError, match="cannot be dumped"):
+        Tool(cluster, GOAL).rollback(discard=True)
+    assert read_old(cluster) == served
+    cluster.reversal.failing = set()
+    Tool(cluster, GOAL).rollback(discard=True)
+    dumps = cluster.reversal.dumps["z-a2"].values()
+    assert any(written <= dump.tables[TRAFFIC].keys() for dump in dumps)
+
+
 def test_a_write_that_only_an_unreadable_server_has_applied_is_not_dropped(cluster):
     def lose_the_leaders_database() -> None:
         cluster.machines["z-b2"].database.append(99, (TRAFFIC, "last", "x"), apply=False)

@@ -4,6 +4,8 @@ The new databases are unchanged until then, so this loses nothing. A conversion 
 the downtime: it begins again, with all proofs, while the new generation serves.
 """
 
+from datetime import UTC, datetime
+from onebaton.model.zone import majority
 from dataclasses import dataclass, field, replace
 from functools import partial
 
@@ -91,6 +93,22 @@ def _stop_held(old: OldGeneration) -> None:
             )
 
 
+def _dump_converted(old: OldGeneration) -> None:
+    """Released servers may have served, and then only a majority of them has those writes."""
+    ctx = old.ctx
+    name = f"converted-{datetime.fromtimestamp(ctx.clock.now(), UTC):%Y%m%dT%H%M%S}"
+    results = on_each(old.hosts, lambda host: ctx.dumps.keep_dump(host, [host], name))
+    paths = [f"{host.name}:{path}" for host, path in results.items() if isinstance(path, str)]
+    if len(paths) < majority(len(old.hosts)):
+        raise RefusedError(
+            "the converted databases cannot be dumped, so they were not removed",
+            details=[one.summary for one in results.values() if isinstance(one, OnebatonError)],
+            resolution="Check MariaDB and the free space on the old servers, then run the same "
+            "command again.",
+        )
+    ctx.reporter.warn(f"writes that the old servers have accepted are only in {', '.join(paths)}")
+
+
 @dataclass(frozen=True, slots=True)
 class ReturnToNew(Step):
     restarts_zone = True
@@ -110,6 +128,7 @@ class ReturnToNew(Step):
         if record.rollback.stage is not RollbackStage.STOPPING:
             on_all(old.hosts, ctx.auto_restart.cancel_auto_restart)
             stop_and_mask_all(ctx, old.hosts)
+            _dump_converted(old)
             progress = replace(record.rollback, stage=RollbackStage.STOPPING)
             record = replace(record, rollback=progress)
             ctx.cutover_note.save(record)

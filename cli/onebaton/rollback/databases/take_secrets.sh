@@ -19,7 +19,8 @@ for file in "$kept"/new/{.one/*_auth,.ssh/id_*}; do
   if [[ -f $file && ($name == .ssh/* || -e $name) ]] && ! cmp -s "$file" "$name"; then changed+=("$name"); fi
 done
 for name in ${changed[@]+"${changed[@]}"}; do
-  [[ ! -e $name || -e $kept/$name ]] || cp --parents "$name" "$kept"
+  # Other machines may still accept only the replaced key, so it outlives the rollback.
+  [[ $name != .ssh/* || ! -e $name ]] || install -D -m 0600 --backup=numbered "$name" "/var/lib/onebaton/replaced-keys/${name##*/}"
   install -D -m 0600 -o oneadmin -g oneadmin "$kept/new/$name" "$name"
   sync "$name"
 done
