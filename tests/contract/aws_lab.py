@@ -23,7 +23,7 @@ from onebaton.config.aws import AwsConfig
 from onebaton.context import SystemClock
 from onebaton.model.image import Image, Schema
 from onebaton.model.node import NodeSpec
-from onebaton.platform.aws import AwsPlatform
+from onebaton.platform.aws.adapter import AwsPlatform
 from onebaton.platform.terraform import S3Backend
 from onebaton.ports import Clock
 

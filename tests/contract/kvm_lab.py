@@ -15,7 +15,7 @@ from typing import Any
 from tests.contract.module_lab import PODMAN, ModuleLab, programs
 
 from onebaton.config.kvm import KvmConfig
-from onebaton.platform.kvm import KvmPlatform
+from onebaton.platform.kvm.adapter import KvmPlatform
 
 IMAGES = "/var/lib/libvirt/images"
 ONEADMIN = 9869

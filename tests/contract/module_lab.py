@@ -19,9 +19,9 @@ from tests.fakes.reporter import ListReporter
 from onebaton.config import schema
 from onebaton.model.image import Image, Schema
 from onebaton.model.node import NodeSpec
-from onebaton.platform import disks
 from onebaton.platform.module import ModulePlatform
-from onebaton.platform.podman_images import Podman
+from onebaton.platform.podman.images import Podman
+from onebaton.platform.vm import disks
 
 MODULE = Path(__file__).parent / "files_module"
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIHRlc3RzIG9ubHk= tests"

@@ -13,7 +13,7 @@ from tests.contract.module_lab import programs
 
 from onebaton.errors import RefusedError, StepFailedError, UnavailableError
 from onebaton.model.node import NodeState
-from onebaton.platform.kvm import render_domain
+from onebaton.platform.kvm.adapter import render_domain
 
 pytestmark = [pytest.mark.contract, pytest.mark.integration]
 

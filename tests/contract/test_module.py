@@ -16,8 +16,8 @@ from onebaton.errors import ConfigError, RefusedError, UnavailableError
 from onebaton.image.catalogue import Catalogue
 from onebaton.model.image import Schema
 from onebaton.model.node import NodeState
-from onebaton.platform import disks
 from onebaton.platform.module import CACHE_S, RULES, describe_external_image, parse_machines
+from onebaton.platform.vm import disks
 from onebaton.state.store import DirectoryStore
 
 pytestmark = [pytest.mark.contract, pytest.mark.integration]

@@ -17,7 +17,7 @@ from tests.e2e.lab import LEADER, ROOT, Lab
 from tests.e2e.running import wait_until
 from tests.integration.frontend_lab import front_end_image
 
-from onebaton.platform.podman_images import Podman
+from onebaton.platform.podman.images import Podman
 
 #: The zone's name, and its machines with the last number of their addresses.
 ZONE = "Harbour"

@@ -12,8 +12,8 @@ from tests.e2e.conftest import NEW, SHORTER, alone, of_release, remove_machines,
 from tests.e2e.lab import ROOT, Lab
 from tests.e2e.running import run
 
-from onebaton.platform import disks
-from onebaton.platform.podman_images import Podman
+from onebaton.platform.podman.images import Podman
+from onebaton.platform.vm import disks
 
 
 @dataclass(frozen=True)

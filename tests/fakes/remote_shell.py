@@ -1,4 +1,4 @@
-"""Scripts for other machines, behind :class:`onebaton.platform.aws.RemoteShell`."""
+"""Scripts for other machines, behind :class:`onebaton.platform.aws.adapter.RemoteShell`."""
 
 import subprocess
 

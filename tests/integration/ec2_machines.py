@@ -21,7 +21,7 @@ from tests.integration.ec2_cloud import REGION, Cloud
 from tests.integration.metadata import MetadataServer
 
 from onebaton.config.aws import INTERFACE_NAME
-from onebaton.platform.podman_images import Podman, PodmanBuild
+from onebaton.platform.podman.images import Podman, PodmanBuild
 
 if TYPE_CHECKING:
     from mypy_boto3_ec2.type_defs import InstanceTypeDef

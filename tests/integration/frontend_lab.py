@@ -28,7 +28,7 @@ from onebaton.model.zone import Server, Vip
 from onebaton.node.access.ssh import Ssh
 from onebaton.node.frontend import SshFrontEnds
 from onebaton.node.seeding.seed_pipes import SeedByPipes
-from onebaton.platform.podman_images import Podman, PodmanBuild
+from onebaton.platform.podman.images import Podman, PodmanBuild
 
 CACHE = ROOT / ".cache"
 IMAGE = "localhost/onebaton-test-front-end"

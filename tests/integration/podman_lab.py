@@ -18,8 +18,8 @@ from onebaton.config import schema
 from onebaton.config.podman import PodmanConfig
 from onebaton.model.image import Image, Schema
 from onebaton.model.node import NodeSpec
-from onebaton.platform.podman import PodmanPlatform
-from onebaton.platform.podman_images import Podman
+from onebaton.platform.podman.adapter import PodmanPlatform
+from onebaton.platform.podman.images import Podman
 
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIHRlc3RzIG9ubHk= tests"
 PROGRAMS = ("/bin/sh", "/bin/sleep", "/bin/cat")

@@ -21,9 +21,9 @@ from onebaton.errors import ConfigError, RefusedError, Status, UnavailableError
 from onebaton.image.catalogue import Catalogue
 from onebaton.image.recipe import Recipe
 from onebaton.model.image import Image, Schema
-from onebaton.platform.aws_changes import Ec2Changes
-from onebaton.platform.aws_images import REMOVED_WITH, AwsBuild, AwsImages
-from onebaton.platform.podman_images import Podman
+from onebaton.platform.aws.changes import Ec2Changes
+from onebaton.platform.aws.images import REMOVED_WITH, AwsBuild, AwsImages
+from onebaton.platform.podman.images import Podman
 from onebaton.state import aws_session
 from onebaton.state.store import DirectoryStore
 

@@ -8,7 +8,7 @@ import pytest
 from tests.contract.aws_lab import AwsLab, ec2_lab
 
 from onebaton.errors import ConfigError, RefusedError
-from onebaton.platform.aws import AwsPlatform
+from onebaton.platform.aws.adapter import AwsPlatform
 from onebaton.shell import script
 
 pytestmark = pytest.mark.integration

@@ -13,8 +13,8 @@ from tests.integration.ec2_lag import EMPTY, Lag
 
 from onebaton.errors import DeadlineError, StepFailedError, UnavailableError
 from onebaton.model.image import UNKNOWN_SCHEMA, Image
-from onebaton.platform.aws_changes import PROPAGATION_S
-from onebaton.platform.aws_images import AwsBuild
+from onebaton.platform.aws.changes import PROPAGATION_S
+from onebaton.platform.aws.images import AwsBuild
 
 pytestmark = pytest.mark.integration
 

@@ -22,8 +22,8 @@ from onebaton.image.bake import PackerBuilder, TrialFailedError, bake_image
 from onebaton.image.catalogue import Catalogue, changed_packages
 from onebaton.image.repository import read_index
 from onebaton.model.image import Image, Schema
-from onebaton.platform.podman import PodmanPlatform
-from onebaton.platform.podman_images import Podman, PodmanBuild
+from onebaton.platform.podman.adapter import PodmanPlatform
+from onebaton.platform.podman.images import Podman, PodmanBuild
 from onebaton.state.store import DirectoryStore
 
 pytestmark = pytest.mark.integration
@@ -305,7 +305,7 @@ def test_a_missing_program_is_named_with_its_package(
     monkeypatch: pytest.MonkeyPatch,
     program: str,
 ):
-    monkeypatch.setattr("onebaton.platform.podman_images.REPOSITORY", "localhost/onebaton-none")
+    monkeypatch.setattr("onebaton.platform.podman.images.REPOSITORY", "localhost/onebaton-none")
     programs = {"packer", "mmdebstrap", "podman", "runc", "crun", "conmon"} - {program}
     for folder in os.environ["PATH"].split(os.pathsep):
         for name in programs:

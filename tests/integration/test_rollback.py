@@ -182,7 +182,9 @@ def test_converted_writes_are_served_and_can_be_put_back(lab, reversal, sides):
     for _ in range(2):
         reversal.put_back(old, sides.record)
         assert read_old(lab) == before
-    keys = lab.sh(old, "cat /var/lib/one/.ssh/id_backups /var/lib/onebaton/replaced-keys/id_backups")
+    keys = lab.sh(
+        old, "cat /var/lib/one/.ssh/id_backups /var/lib/onebaton/replaced-keys/id_backups"
+    )
     assert keys.split() == [new.name, old.name]
 
 

@@ -37,7 +37,7 @@ from onebaton.image.catalogue import Catalogue
 from onebaton.model.cutover import CutoverPhase, RollbackMethod
 from onebaton.model.node import NodeSpec
 from onebaton.model.zone import SOLO_ID
-from onebaton.platform.podman_inventory import list_recorded
+from onebaton.platform.podman.inventory import list_recorded
 from onebaton.platform.terraform import parse_state
 from onebaton.report.kept import load as load_report
 from onebaton.review import plan_file

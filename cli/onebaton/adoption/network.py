@@ -10,7 +10,7 @@ from onebaton.adoption import debian
 from onebaton.adoption.item import Item
 from onebaton.adoption.scan import Scan
 from onebaton.config.inventory import MOUNT_HELPERS, SECRET_OPTION
-from onebaton.platform.podman_hosts.machine import RUNTIME
+from onebaton.platform.podman.hosts.machine import RUNTIME
 
 #: Names that every machine, or every container, has in its own ``/etc/hosts``.
 _LOCAL_NAME = re.compile(

@@ -10,8 +10,8 @@ from onebaton.config.schema import NetworkConfig
 from onebaton.model.finding import Finding
 from onebaton.model.node import NodeSpec
 from onebaton.node.access.ssh import Ssh
-from onebaton.platform.podman_hosts.examine import HostExaminer
-from onebaton.platform.podman_hosts.preflight import PACKAGES_MISSING
+from onebaton.platform.podman.hosts.examine import HostExaminer
+from onebaton.platform.podman.hosts.preflight import PACKAGES_MISSING
 
 #: The least and the most memory that is drafted for a node.
 MEMORY_MIB = (2048, 32768)

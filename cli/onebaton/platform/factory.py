@@ -9,14 +9,14 @@ from onebaton.config.kvm import KvmConfig
 from onebaton.config.podman import PodmanConfig
 from onebaton.config.schema import ClusterConfig, ModuleConfig
 from onebaton.node.access.ssh import Ssh
-from onebaton.platform.disk_trial import Qemu
-from onebaton.platform.disks import DIRECTORY, DiskBuild
-from onebaton.platform.kvm import KvmPlatform
+from onebaton.platform.kvm.adapter import KvmPlatform
 from onebaton.platform.module import ModulePlatform
-from onebaton.platform.podman import PodmanPlatform
-from onebaton.platform.podman_hosts.adapter import HostedPodmanPlatform
-from onebaton.platform.podman_images import Podman, PodmanBuild
+from onebaton.platform.podman.adapter import PodmanPlatform
+from onebaton.platform.podman.hosts.adapter import HostedPodmanPlatform
+from onebaton.platform.podman.images import Podman, PodmanBuild
 from onebaton.platform.terraform import S3Backend
+from onebaton.platform.vm.disk_trial import Qemu
+from onebaton.platform.vm.disks import DIRECTORY, DiskBuild
 from onebaton.ports import Clock, Platform, Reporter
 
 if TYPE_CHECKING:
@@ -62,7 +62,7 @@ def make_platform(
         )
     if not isinstance(settings, AwsConfig):
         return make_module_platform(config, settings, reporter, clock)
-    from onebaton.platform.aws import AwsPlatform
+    from onebaton.platform.aws.adapter import AwsPlatform
 
     return AwsPlatform(
         settings=settings,
@@ -101,7 +101,7 @@ def make_module_platform(
 def make_build(config: ClusterConfig, reporter: Reporter, clock: Clock) -> "PlatformBuild":
     settings, local = config.platform, config.local_directory
     if isinstance(settings, AwsConfig):
-        from onebaton.platform.aws_images import AwsBuild
+        from onebaton.platform.aws.images import AwsBuild
 
         return AwsBuild(settings, cluster=config.zone.name, reporter=reporter, clock=clock)
     build = config.image.base, Podman(local / "podman"), local / "bake", reporter

@@ -28,8 +28,6 @@ from onebaton.errors import (
 from onebaton.model.image import Image, Schema
 from onebaton.model.node import Node, NodeSpec, NodeState, RecordedChange, SshTarget
 from onebaton.parallel import on_all
-from onebaton.platform import disks
-from onebaton.platform.disk_trial import Qemu, boot_disk
 from onebaton.platform.nodes import (
     Difference,
     Inventory,
@@ -38,10 +36,12 @@ from onebaton.platform.nodes import (
     node_of,
     variables_of,
 )
-from onebaton.platform.podman import boot_container
-from onebaton.platform.podman_images import CHANGE_TIMEOUT_S, IMAGE_REPOSITORY, Podman
-from onebaton.platform.seed_disk import FirstBoot, Link
+from onebaton.platform.podman.adapter import boot_container
+from onebaton.platform.podman.images import CHANGE_TIMEOUT_S, IMAGE_REPOSITORY, Podman
 from onebaton.platform.terraform import SavedPlan, find_executable
+from onebaton.platform.vm import disks
+from onebaton.platform.vm.disk_trial import Qemu, boot_disk
+from onebaton.platform.vm.seed_disk import FirstBoot, Link
 from onebaton.ports import TrialNode
 
 #: The checkable rules of the contract, as in docs/platforms.md.

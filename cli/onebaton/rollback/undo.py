@@ -4,9 +4,8 @@ The new databases are unchanged until then, so this loses nothing. A conversion 
 the downtime: it begins again, with all proofs, while the new generation serves.
 """
 
-from datetime import UTC, datetime
-from onebaton.model.zone import majority
 from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime
 from functools import partial
 
 from onebaton.cutover.new_leader import stop_and_mask_all
@@ -15,6 +14,7 @@ from onebaton.errors import OnebatonError, RefusedError
 from onebaton.model.cutover import CutoverRecord, CutoverState, RollbackMethod, RollbackStage
 from onebaton.model.facts import FrontEndFacts
 from onebaton.model.world import World
+from onebaton.model.zone import majority
 from onebaton.parallel import on_all, on_each
 from onebaton.rollback.new_generation import UNREACHABLE, NewGeneration
 from onebaton.rollback.ports import Reversal

@@ -6,7 +6,7 @@ import pytest
 
 from onebaton.errors import RefusedError
 from onebaton.model.node import NodeSpec, NodeState, RecordedChange
-from onebaton.platform.aws import INTERFACE, MACHINE, take_inventory
+from onebaton.platform.aws.adapter import INTERFACE, MACHINE, take_inventory
 from onebaton.platform.nodes import (
     Inventory,
     address_of,

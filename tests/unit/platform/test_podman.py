@@ -8,10 +8,11 @@ import pytest
 
 from onebaton.errors import ConfigError, RefusedError
 from onebaton.model.node import NodeSpec, NodeState
-from onebaton.platform import podman, podman_inventory
 from onebaton.platform.nodes import Difference, Inventory, difference
-from onebaton.platform.podman import DesiredNetwork
-from onebaton.platform.podman_inventory import Container, PodmanNetwork
+from onebaton.platform.podman import adapter as podman
+from onebaton.platform.podman import inventory as podman_inventory
+from onebaton.platform.podman.adapter import DesiredNetwork
+from onebaton.platform.podman.inventory import Container, PodmanNetwork
 from onebaton.platform.terraform import Resource
 
 SUBNET = IPv4Network("10.0.0.0/24")

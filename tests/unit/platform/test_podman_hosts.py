@@ -14,7 +14,7 @@ from onebaton import process
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError, UnavailableError
 from onebaton.model.node import NodeState
 from onebaton.platform.placement import derive_mac
-from onebaton.platform.podman_hosts.adapter import HostedPodmanPlatform
+from onebaton.platform.podman.hosts.adapter import HostedPodmanPlatform
 from onebaton.platform.terraform import Resource
 from onebaton.templates import part
 

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from onebaton.errors import UnavailableError
-from onebaton.platform import podman_images
-from onebaton.platform.podman_images import Podman
+from onebaton.platform.podman import images as podman_images
+from onebaton.platform.podman.images import Podman
 
 PLAIN = 1048576
 

@@ -6,8 +6,8 @@ from xml.etree import ElementTree as ET
 import pytest
 
 from onebaton.config.podman import PodmanConfig
-from onebaton.platform.podman_hosts.preflight import Preflight
-from onebaton.platform.podman_hosts.survey import parse_facts
+from onebaton.platform.podman.hosts.preflight import Preflight
+from onebaton.platform.podman.hosts.survey import parse_facts
 from onebaton.zone.datastores import find_container_obstacles
 
 SURVEY = """\

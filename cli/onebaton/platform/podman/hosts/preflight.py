@@ -10,7 +10,7 @@ from onebaton.config.podman import UPLOADS, HostVolume, PodmanConfig, PodmanLink
 from onebaton.model.finding import Finding
 from onebaton.model.hosts import Requirement
 from onebaton.platform.placement import LEAST_DISK_GIB, check_memory
-from onebaton.platform.podman_hosts.survey import Device, Directory, HostFacts
+from onebaton.platform.podman.hosts.survey import Device, Directory, HostFacts
 from onebaton.plural import plural
 
 OLDEST_PODMAN, NEWEST_MAJOR = (3, 4), 5

@@ -14,10 +14,10 @@ from onebaton.model.hosts import Requirement
 from onebaton.model.node import NodeSpec
 from onebaton.node.access.ssh import Ssh
 from onebaton.parallel import call_each
-from onebaton.platform.podman_hosts.machine import HostedMachine
-from onebaton.platform.podman_hosts.preflight import PACKAGES_MISSING, Preflight
-from onebaton.platform.podman_hosts.probe import probe_address
-from onebaton.platform.podman_hosts.survey import HostFacts, survey_host
+from onebaton.platform.podman.hosts.machine import HostedMachine
+from onebaton.platform.podman.hosts.preflight import PACKAGES_MISSING, Preflight
+from onebaton.platform.podman.hosts.probe import probe_address
+from onebaton.platform.podman.hosts.survey import HostFacts, survey_host
 
 
 @dataclass(frozen=True)

@@ -16,9 +16,9 @@ from onebaton.model.node import SshTarget
 from onebaton.node.access.script_errors import explain_failure
 from onebaton.node.access.ssh import Ssh
 from onebaton.parallel import has_ended, in_background, on_all, on_each
-from onebaton.platform.podman_hosts.layers import Delta
-from onebaton.platform.podman_hosts.survey import target_of
-from onebaton.platform.podman_images import IMPORT_TIMEOUT_S, Podman
+from onebaton.platform.podman.hosts.layers import Delta
+from onebaton.platform.podman.hosts.survey import target_of
+from onebaton.platform.podman.images import IMPORT_TIMEOUT_S, Podman
 from onebaton.ports import Reporter
 
 #: Enough for 2 GB at 10 Mbit/s.
@@ -83,7 +83,7 @@ class HostImages:
         self.reporter.note(f"sent {short_name(name)} to {', '.join(host.name for host in sent)}")
 
     def _find_delta(self, archive: Path, host: SshTarget) -> Delta:
-        script = shell.script("platform/podman_hosts/list_layers.sh")
+        script = shell.script("platform/podman/hosts/list_layers.sh")
         lines = self.ssh.run(host, script, what="listing the images' layers").stdout.splitlines()
         return Delta.of(archive, map(str.split, lines))
 
@@ -113,7 +113,7 @@ class HostImages:
         host: SshTarget,
     ) -> None:
         script = shell.script(
-            "platform/podman_hosts/load_image.sh",
+            "platform/podman/hosts/load_image.sh",
             id=digest.removeprefix("sha256:"),
             name=self._name(digest),
         )
@@ -132,7 +132,7 @@ class HostImages:
     def prune(self, hosts: Iterable[str], discarded: str = "") -> None:
         """``discarded`` is the digest of an image that no future node needs; ``*`` for all."""
         script = shell.script(
-            "platform/podman_hosts/prune_images.sh",
+            "platform/podman/hosts/prune_images.sh",
             repository=self._repository,
             discarded=discarded.removeprefix("sha256:"),
         )

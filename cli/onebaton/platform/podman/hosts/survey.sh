@@ -2,7 +2,7 @@
 # Print what a host offers to nodes, as key=value lines. Changes nothing.
 : "${directories?}"  # of the volumes, a line each
 : "${tools:?}"
-source ../../node/inspection/datastores.sh
+source ../../../node/inspection/datastores.sh
 
 yes_or_no() { if "${@:2}" &>/dev/null; then echo "$1=yes"; else echo "$1=no"; fi; }
 has() { command -v "$1" >/dev/null; }

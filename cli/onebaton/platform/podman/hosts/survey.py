@@ -101,7 +101,7 @@ def survey_host(
 ) -> HostFacts:
     directories = [volume.directory for volume in settings.mounts]
     script = shell.script(
-        "platform/podman_hosts/survey.sh",
+        "platform/podman/hosts/survey.sh",
         directories="\n".join(directories),
         tools="arping sysctl" + " nft" * has_router,
     )

@@ -25,8 +25,8 @@ from onebaton.platform.nodes import (
     TerraformPlatform,
     require_addresses,
 )
-from onebaton.platform.podman_images import CHANGE_TIMEOUT_S, Podman
-from onebaton.platform.podman_inventory import (
+from onebaton.platform.podman.images import CHANGE_TIMEOUT_S, Podman
+from onebaton.platform.podman.inventory import (
     LABEL,
     Container,
     PodmanNetwork,

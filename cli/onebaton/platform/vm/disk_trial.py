@@ -19,8 +19,8 @@ from typing import Any, Self
 
 from onebaton import process, shell
 from onebaton.errors import StepFailedError, UnavailableError
-from onebaton.platform import seed_disk
-from onebaton.platform.seed_disk import FirstBoot, Link
+from onebaton.platform.vm import seed_disk
+from onebaton.platform.vm.seed_disk import FirstBoot, Link
 from onebaton.ports import Clock, Reporter
 from onebaton.templates import part
 from onebaton.waiting import Pending, wait_for
@@ -90,7 +90,7 @@ class DiskTrial:
     def require_working_machine(self) -> None:
         """Check what a container's runtime would have provided."""
         script = shell.script(
-            "platform/inspect_disk.sh", node=NAME, address=LINK.address, disk_gib=DISK_GIB
+            "platform/vm/inspect_disk.sh", node=NAME, address=LINK.address, disk_gib=DISK_GIB
         )
         status, output = self.run(script, timeout_s=60)
         if status != 0:

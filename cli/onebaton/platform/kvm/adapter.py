@@ -20,9 +20,8 @@ from onebaton.model.finding import Finding
 from onebaton.model.hosts import Placement, Requirement
 from onebaton.model.node import Node, NodeSpec, NodeState
 from onebaton.parallel import call_each
-from onebaton.platform import seed_disk
-from onebaton.platform.kvm_preflight import Preflight
-from onebaton.platform.libvirt import LABELS, HostFacts, Libvirt
+from onebaton.platform.kvm.libvirt import LABELS, HostFacts, Libvirt
+from onebaton.platform.kvm.preflight import Preflight
 from onebaton.platform.module import ModulePlatform, Seen
 from onebaton.platform.nodes import HOST_KEY, Difference, Inventory
 from onebaton.platform.placement import (
@@ -32,7 +31,8 @@ from onebaton.platform.placement import (
     further_address,
     require_placeable,
 )
-from onebaton.platform.seed_disk import FirstBoot, Link
+from onebaton.platform.vm import seed_disk
+from onebaton.platform.vm.seed_disk import FirstBoot, Link
 from onebaton.templates import part, render_template
 
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from onebaton.config.kvm import IMAGES, KvmConfig, KvmInterface, host_name
 from onebaton.model.finding import Finding
 from onebaton.model.hosts import Requirement
-from onebaton.platform.libvirt import HostFacts, Pool
+from onebaton.platform.kvm.libvirt import HostFacts, Pool
 from onebaton.platform.placement import LEAST_DISK_GIB, check_memory
 from onebaton.plural import plural
 

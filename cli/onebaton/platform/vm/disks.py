@@ -9,7 +9,7 @@ from pathlib import Path
 
 from onebaton import process
 from onebaton.errors import UnavailableError
-from onebaton.platform.podman_images import PodmanBuild
+from onebaton.platform.podman.images import PodmanBuild
 from onebaton.shell import script
 
 #: Directory of the disks under ``local``. The catalogue may use ``images`` there.
@@ -55,7 +55,7 @@ class DiskBuild(PodmanBuild):
         mounted = self.podman.run(["image", "mount", image], timeout_s=MOUNT_TIMEOUT_S)
         self.reporter.progress(f"building the disk {disk.name}")
         try:
-            text = script("platform/make_disk.sh", tree=mounted.stdout.strip(), disk=str(disk))
+            text = script("platform/vm/make_disk.sh", tree=mounted.stdout.strip(), disk=str(disk))
             process.run(
                 ["bash", "-euo", "pipefail", "-c", text],
                 timeout_s=DISK_TIMEOUT_S,

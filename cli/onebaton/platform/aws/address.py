@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from onebaton.config.aws import AwsConfig
 from onebaton.errors import ConfigError, RefusedError
-from onebaton.platform.aws_images import CLUSTER, named
+from onebaton.platform.aws.images import CLUSTER, named
 from onebaton.state.aws_session import Service
 
 if TYPE_CHECKING:

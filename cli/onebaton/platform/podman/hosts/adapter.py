@@ -16,13 +16,13 @@ from onebaton.node.access.ssh import Ssh
 from onebaton.parallel import call_each
 from onebaton.platform.nodes import HOST_KEY, Difference, Inventory, require_addresses
 from onebaton.platform.placement import check_vip_interfaces, choose_hosts, require_placeable
-from onebaton.platform.podman import APPLY_TIMEOUT_S, PodmanPlatform
-from onebaton.platform.podman_hosts.examine import HostExaminer
-from onebaton.platform.podman_hosts.images import HostImages
-from onebaton.platform.podman_hosts.machine import HostedMachine
-from onebaton.platform.podman_hosts.probe import require_route
-from onebaton.platform.podman_hosts.survey import HostFacts, target_of
-from onebaton.platform.podman_inventory import (
+from onebaton.platform.podman.adapter import APPLY_TIMEOUT_S, PodmanPlatform
+from onebaton.platform.podman.hosts.examine import HostExaminer
+from onebaton.platform.podman.hosts.images import HostImages
+from onebaton.platform.podman.hosts.machine import HostedMachine
+from onebaton.platform.podman.hosts.probe import require_route
+from onebaton.platform.podman.hosts.survey import HostFacts, target_of
+from onebaton.platform.podman.inventory import (
     Container,
     PodmanNetwork,
     is_ours,

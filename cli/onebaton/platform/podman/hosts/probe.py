@@ -14,8 +14,8 @@ from onebaton.model.hosts import Requirement
 from onebaton.node.access.reachability import REFUSED, find_reachable, is_own_address, knock
 from onebaton.node.access.ssh import SHORT_TIMEOUT_S, Ssh
 from onebaton.parallel import has_ended, in_background
-from onebaton.platform.podman_hosts.machine import HostedMachine
-from onebaton.platform.podman_hosts.survey import target_of
+from onebaton.platform.podman.hosts.machine import HostedMachine
+from onebaton.platform.podman.hosts.survey import target_of
 
 WAIT_S = 10
 SSH_PORT = 22

@@ -10,7 +10,7 @@ from onebaton.config.podman import PodmanConfig, PodmanLink
 from onebaton.config.schema import NetworkConfig, UplinkConfig
 from onebaton.model.node import NodeSpec
 from onebaton.platform.placement import derive_mac, further_address
-from onebaton.platform.podman_hosts.survey import HostFacts
+from onebaton.platform.podman.hosts.survey import HostFacts
 from onebaton.templates import part
 
 RUNTIME = "/run/onebaton-nodes"
@@ -36,7 +36,7 @@ class HostedMachine:
         sysctls += f"net.ipv4.ip_forward = {int(not self.settings.interfaces)}\n"
         guard = part("packer", "platforms/vm/files/usr/local/lib/onebaton/is-replaced")
         program = shell.script(
-            "platform/podman_hosts/service.sh",
+            "platform/podman/hosts/service.sh",
             node=self.spec.name,
             runtime=runtime,
             links="\n".join(self._list_links(created_at)),
@@ -51,7 +51,7 @@ class HostedMachine:
     def probe_script(self, wait_s: int, host_ports: Iterable[int]) -> str:
         """Its MAC address has the earliest time, so no node takes it for its successor."""
         return shell.script(
-            "platform/podman_hosts/probe.sh",
+            "platform/podman/hosts/probe.sh",
             runtime=f"{RUNTIME}/probe.{self.spec.address}",
             links=next(self._list_links(created_at=0)),
             gateway=self.network.gateway_address,
@@ -67,7 +67,7 @@ class HostedMachine:
         uplink = replace(self, spec=spec, router=None)
         address = IPv4Interface((router.address, router.subnet.prefixlen))
         return shell.script(
-            "platform/podman_hosts/router.sh",
+            "platform/podman/hosts/router.sh",
             runtime=f"{RUNTIME}/{name}",
             links=uplink.format_link(0, self.settings, address, created_at=0),
             gateway=router.gateway,

@@ -16,8 +16,8 @@ from onebaton.config.aws import AwsConfig
 from onebaton.errors import ConfigError, OnebatonError, RefusedError, StepFailedError
 from onebaton.image.recipe import Recipe
 from onebaton.model.image import UNKNOWN_SCHEMA, Image
-from onebaton.platform.aws_changes import NO_GROUP, NO_IMAGE, NO_INSTANCE, Ec2Changes
-from onebaton.platform.aws_routes import needs_public_address
+from onebaton.platform.aws.changes import NO_GROUP, NO_IMAGE, NO_INSTANCE, Ec2Changes
+from onebaton.platform.aws.routes import needs_public_address
 from onebaton.ports import Clock, Reporter
 from onebaton.state import aws_session
 from onebaton.templates import hcl

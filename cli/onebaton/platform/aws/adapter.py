@@ -26,9 +26,9 @@ from onebaton.errors import (
 )
 from onebaton.model.image import Image
 from onebaton.model.node import Node, NodeSpec, NodeState, SshTarget
-from onebaton.platform.aws_address import ZoneAddress
-from onebaton.platform.aws_changes import NO_GROUP, NO_IMAGE, PROPAGATION_S, Ec2Changes
-from onebaton.platform.aws_images import (
+from onebaton.platform.aws.address import ZoneAddress
+from onebaton.platform.aws.changes import NO_GROUP, NO_IMAGE, PROPAGATION_S, Ec2Changes
+from onebaton.platform.aws.images import (
     CLUSTER,
     TAG,
     AwsImages,
@@ -38,7 +38,7 @@ from onebaton.platform.aws_images import (
     named,
     terminate_and_wait,
 )
-from onebaton.platform.aws_routes import list_route_tables
+from onebaton.platform.aws.routes import list_route_tables
 from onebaton.platform.nodes import (
     QUERY_TIMEOUT_S,
     Difference,
@@ -49,8 +49,8 @@ from onebaton.platform.nodes import (
     require_addresses,
     spec_from,
 )
-from onebaton.platform.seed_disk import FirstBoot
 from onebaton.platform.terraform import Resource
+from onebaton.platform.vm.seed_disk import FirstBoot
 from onebaton.process import Completed
 from onebaton.shell import script
 from onebaton.state import aws_session
@@ -210,7 +210,7 @@ class AwsTrial:
 
 
 def _require_disk_and_interface(trial: AwsTrial) -> None:
-    text = script("platform/aws_trial.sh", interface=INTERFACE_NAME)
+    text = script("platform/aws/trial.sh", interface=INTERFACE_NAME)
     status, output = trial.run(text, timeout_s=QUERY_TIMEOUT_S)
     if status != 0:
         raise StepFailedError(
