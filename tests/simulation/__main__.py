@@ -23,7 +23,7 @@ from tests.simulation.playing_rollback import play_rollback
 from tests.simulation.playing_sequences import play_sequence
 from tests.simulation.schedules import drawn
 
-from onebaton import parallel
+from onebaton.concurrency import parallel
 
 #: Seeds a worker takes at a time.
 CHUNK = 5

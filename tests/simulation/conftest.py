@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 from tests.fakes.simulated.tool import AtOnce
 
-from onebaton import parallel
+from onebaton.concurrency import parallel
 
 
 @pytest.fixture(autouse=True, scope="module")

@@ -4,7 +4,7 @@ import threading
 
 import pytest
 
-from onebaton.parallel import repeating
+from onebaton.concurrency.parallel import repeating
 
 
 def test_it_is_repeated_until_it_declines():

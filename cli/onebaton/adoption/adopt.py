@@ -13,6 +13,7 @@ from onebaton.adoption.image import find_target
 from onebaton.adoption.podman import examine_front_ends, explain
 from onebaton.adoption.proposal import fetch_baked
 from onebaton.adoption.survey import Access, ForeignZone, survey_zone, vips_of
+from onebaton.concurrency.parallel import on_all
 from onebaton.config.inventory import InventoryConfig
 from onebaton.config.overlay import DEFAULT_DIRECTORY, OverlayConfig
 from onebaton.config.schema import SshConfig
@@ -27,10 +28,9 @@ from onebaton.node.access.ssh import Ssh
 from onebaton.node.config.edits import read_edits
 from onebaton.node.config.overlay.directory import read_overlay, write_overlay
 from onebaton.node.config.overlay.fetch import ServerFiles, fetch_edits
-from onebaton.parallel import on_all
-from onebaton.plural import plural
 from onebaton.ports import Reporter
 from onebaton.state.secrets import resolve
+from onebaton.util.plural import plural
 from onebaton.zone.api import OneZone, session_of
 from onebaton.zone.datastores import read_container_obstacles
 

@@ -12,8 +12,8 @@ from onebaton.adoption.item import Item
 from onebaton.adoption.scan import Entry, Scan
 from onebaton.adoption.software import SERVES_A_BRIDGE, Software
 from onebaton.config.inventory import can_move, is_below
-from onebaton.lists import grouped
 from onebaton.node.config.carried import debian_path, is_link_directory
+from onebaton.util.lists import grouped
 
 #: Size limits for proposing a file for git, and for a copy through memory.
 BAKED_BYTES, CARRIED_BYTES = 1 << 20, 16 << 20

@@ -24,13 +24,13 @@ from onebaton.config.schema import ClusterConfig
 from onebaton.definition.settings import list_items
 from onebaton.errors import ConfigError
 from onebaton.image import baked
-from onebaton.lists import grouped, name_some
 from onebaton.model.facts import Undecided, Unknown
 from onebaton.model.node import SshTarget
 from onebaton.node.access.answers import query_each
 from onebaton.node.access.ssh import Ssh
 from onebaton.node.config.carried import debian_path
 from onebaton.node.config.configuration import File, has_digest, read_files
+from onebaton.util.lists import grouped, name_some
 
 #: How many items of a group a message names.
 MAX_NAMED = 30

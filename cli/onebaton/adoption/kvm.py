@@ -10,7 +10,7 @@ from onebaton.adoption.hypervisors import Attachment, Candidate
 from onebaton.adoption.survey import ForeignZone
 from onebaton.config.kvm import IMAGES
 from onebaton.model.facts import Unknown
-from onebaton.plural import plural
+from onebaton.util.plural import plural
 
 #: The least and the most that is drafted: an old server may be a whole physical machine.
 VCPUS, MEMORY_MIB, DISK_GIB = (2, 16), (2048, 32768), (20, 100)

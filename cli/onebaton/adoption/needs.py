@@ -15,8 +15,8 @@ from onebaton.adoption.services import list_unit_files
 from onebaton.adoption.software import Software
 from onebaton.config.inventory import Fate, can_move, is_below
 from onebaton.config.packages import REMOVED_PORTS, describe_removal, is_removed
-from onebaton.lists import grouped, name_some
 from onebaton.node.config.carried import debian_path
+from onebaton.util.lists import grouped, name_some
 
 #: The origin of the references in OpenNebula's own settings.
 SETTINGS = "/etc/one"

@@ -10,8 +10,8 @@ from onebaton.adoption import debian, services
 from onebaton.adoption.item import Item
 from onebaton.adoption.scan import Scan
 from onebaton.image.recipe import debian_packages
-from onebaton.lists import grouped, name_some
 from onebaton.node.inspection.listening import is_operator_port
+from onebaton.util.lists import grouped, name_some
 
 #: Dependencies of other OpenNebula packages, or always in the image.
 IMPLIED_PACKAGES = re.compile(r"opennebula-(common|tools|libs|rubygems|migration|node).*")

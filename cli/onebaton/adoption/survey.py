@@ -14,6 +14,7 @@ from onebaton.adoption.foreign import ForeignMachine
 from onebaton.adoption.hypervisors import Candidate
 from onebaton.adoption.inventory import Inventory, take
 from onebaton.adoption.solo import Solo, survey_solo
+from onebaton.concurrency.parallel import on_all
 from onebaton.cutover.rules import too_old
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError
 from onebaton.model.facts import FrontEndFacts, Unknown
@@ -28,7 +29,6 @@ from onebaton.node.access.script_errors import CORRUPT, explain_failure, read_er
 from onebaton.node.access.ssh import Ssh
 from onebaton.node.inspection.facts import facts_script, parse_facts
 from onebaton.node.inspection.references import find_references
-from onebaton.parallel import on_all
 from onebaton.ports import Reporter, ZoneApi
 from onebaton.rollout.gates import bound_finding
 

@@ -13,6 +13,7 @@ from urllib.parse import urlsplit
 
 from onebaton import shell
 from onebaton.backup.restic import Restic, Snapshot, Source
+from onebaton.concurrency.waiting import Pending
 from onebaton.config.aws import AwsConfig
 from onebaton.config.kvm import KvmConfig
 from onebaton.config.podman import PodmanConfig
@@ -31,7 +32,6 @@ from onebaton.rollout.steps.proof import write_once
 from onebaton.rollout.steps.step import StepContext, inventory_sources
 from onebaton.state.lock import machine_digest
 from onebaton.state.store import Note
-from onebaton.waiting import Pending
 
 DATABASE, FILES, LOG = "/database.sql", "/files.tar", "/log-{first:012d}-{last:012d}.sql"
 #: Names in the archive of the files.

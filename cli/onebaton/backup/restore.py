@@ -11,6 +11,7 @@ from typing import Literal
 from onebaton import shell
 from onebaton.backup.backup import CARRIED_FILE, CONFIGURATION_FILE, SECRETS_FILE, Backup
 from onebaton.backup.restic import Restic
+from onebaton.concurrency.parallel import on_each
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model.node import Node, NodeSpec, NodeState, SshTarget
 from onebaton.model.zone import Server, grpc_endpoint
@@ -20,7 +21,6 @@ from onebaton.node.drivers.stale_database import LOST_IDS, find_misplaced_vms
 from onebaton.node.frontend import FrontEndFiles, SshFrontEnds
 from onebaton.node.raft import raft_log
 from onebaton.node.seeding.seed_pipes import Dump, SeedByPipes
-from onebaton.parallel import on_each
 from onebaton.ports import Store
 from onebaton.rollout.steps.step import StepContext
 from onebaton.state.store import Note

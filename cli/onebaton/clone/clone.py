@@ -21,7 +21,6 @@ from onebaton.config.podman import HOST_SETTINGS, PodmanConfig
 from onebaton.config.schema import ClusterConfig
 from onebaton.config.types import Name, find_problem
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.lists import name_some
 from onebaton.model.cutover import ONEDB_TIMEOUT_S
 from onebaton.model.image import Schema
 from onebaton.model.node import ClonePhase, NodeSpec, NodeState, SshTarget
@@ -29,12 +28,13 @@ from onebaton.model.secret import Secret
 from onebaton.model.world import World
 from onebaton.model.zone import Server, grpc_endpoint
 from onebaton.node.seeding.seed_pipes import Dump
-from onebaton.plural import plural
 from onebaton.ports import Store
 from onebaton.rollout.situation import DesiredState
 from onebaton.rollout.steps.provision import Provision
 from onebaton.rollout.steps.step import StepContext, Stopwatch, run_step
 from onebaton.state.store import Note
+from onebaton.util.lists import name_some
+from onebaton.util.plural import plural
 
 # Files in a clone's local directory: its configuration, its password, and facts about production.
 CONFIG_FILE = "cluster.yaml"

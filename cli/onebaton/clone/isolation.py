@@ -31,8 +31,8 @@ from onebaton.node.config.carried import read_paths
 from onebaton.node.config.secrets import write_auth
 from onebaton.node.database.mariadb import Database, NodeDatabase
 from onebaton.node.seeding.seed_pipes import Dump, SeedByPipes
-from onebaton.plural import plural
 from onebaton.ports import Reporter
+from onebaton.util.plural import plural
 
 
 def find_production_data(

@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from typing import ClassVar
 from xml.etree import ElementTree
 
+from onebaton.concurrency.waiting import Pending
 from onebaton.errors import DeadlineError, OnebatonError, StepFailedError
 from onebaton.rollout.steps.step import StepContext
-from onebaton.waiting import Pending
 from onebaton.zone.api import OneZone, lcm_state_name, vm_state_name
 
 #: STATE and LCM_STATE of a VM.

@@ -4,8 +4,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Literal, NamedTuple
 
 from onebaton.errors import StepFailedError
-from onebaton.lists import grouped, name_some
 from onebaton.model.finding import Finding
+from onebaton.util.lists import grouped, name_some
 
 #: How many failures a message lists.
 NAMED = 20

@@ -24,20 +24,20 @@ from onebaton.cloud.probe import LOCALHOST, Probe, Services, Targets, choose_rev
 from onebaton.cloud.sites import Answer, ask_sites, compare_sites, port_of
 from onebaton.cloud.surface import EVERYWHERE, Surface
 from onebaton.cloud.survey import survey_cloud
+from onebaton.concurrency.parallel import map_limited, on_all
+from onebaton.concurrency.waiting import Pending
 from onebaton.config.inventory import is_accepted
 from onebaton.errors import DeadlineError, OnebatonError, RefusedError, StepFailedError
-from onebaton.lists import name_some
 from onebaton.model.finding import Finding, Verdict
 from onebaton.model.node import SshTarget
 from onebaton.model.survey import CloudSurvey, Logins
 from onebaton.model.world import Member, World
 from onebaton.node.access.reachability import OPEN, knock
 from onebaton.node.inspection.listening import OPENNEBULA_UNITS, is_operator_port, is_stable
-from onebaton.parallel import map_limited, on_all
-from onebaton.plural import plural
 from onebaton.ports import Clock
 from onebaton.rollout.steps.step import StepContext, inventory_sources, leader_of
-from onebaton.waiting import Pending
+from onebaton.util.lists import name_some
+from onebaton.util.plural import plural
 from onebaton.zone.api import OneZone
 
 #: Before failed checks are repeated: a service may still be starting.

@@ -8,10 +8,10 @@ from math import ceil
 from onebaton import shell
 from onebaton.cloud.checks import make_failure
 from onebaton.cloud.probe import Probe
+from onebaton.concurrency.parallel import in_background, map_limited
 from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
 from onebaton.node.access.reachability import FILTERED, OPEN, REFUSED, is_own_address, knock
-from onebaton.parallel import in_background, map_limited
 
 CONNECT_S = 2.0
 CONTROL_MACHINE = "the control machine"

@@ -13,10 +13,10 @@ from onebaton.cloud.guard import Findings, Generations
 from onebaton.cloud.monitors import Monitor
 from onebaton.cloud.probe import Probe, Targets, choose_reverse_logins
 from onebaton.cloud.storage import compare_directories
+from onebaton.concurrency.parallel import on_each
 from onebaton.errors import OnebatonError
 from onebaton.model.finding import Finding, Verdict
 from onebaton.model.node import SshTarget
-from onebaton.parallel import on_each
 
 _LOGIN = "Put its name into /etc/hosts or DNS of the old servers, and let it accept ssh from them."
 #: By kind of item. A rollout's remedies change cluster.yaml, which the old servers do not follow.

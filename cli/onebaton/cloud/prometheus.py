@@ -3,11 +3,11 @@
 from collections.abc import Iterator
 
 from onebaton import shell
+from onebaton.concurrency.parallel import on_each
 from onebaton.errors import OnebatonError
 from onebaton.model.node import SshTarget
 from onebaton.model.world import World
 from onebaton.node.access.ssh import Ssh
-from onebaton.parallel import on_each
 
 PACKAGE = "opennebula-prometheus"
 TIMEOUT_S = 120.0

@@ -6,10 +6,10 @@ from typing import NamedTuple
 
 from onebaton import shell
 from onebaton.cloud.checks import make_failure
-from onebaton.lists import group_rows
 from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
 from onebaton.node.access.ssh import Ssh
+from onebaton.util.lists import group_rows
 
 _PROTECTED = (401, 403)
 #: What a proxy answers while the service behind it is down or suspended.

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 from onebaton.cloud.checks import Result
-from onebaton.lists import group_rows, grouped
+from onebaton.util.lists import group_rows, grouped
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,12 +7,12 @@ from functools import cached_property
 from onebaton.cloud.exposure import MAX_PORTS, find_reach
 from onebaton.cloud.probe import Probe, Services
 from onebaton.cloud.sites import Answer, ask_sites, compare_sites, port_of
+from onebaton.concurrency.parallel import on_all
 from onebaton.config.firewall import FIREWALL_ITEM, Allowance
 from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
 from onebaton.model.zone import GRPC_PORT
 from onebaton.node.inspection.listening import FIRST_EPHEMERAL, is_operator_port
-from onebaton.parallel import on_all
 
 EVERYWHERE = ("*", "0.0.0.0", "[::]")  # noqa: S104 - as ss prints them
 

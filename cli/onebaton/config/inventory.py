@@ -25,7 +25,7 @@ from onebaton.config.types import (
     Text,
     absolute,
 )
-from onebaton.lists import grouped
+from onebaton.util.lists import grouped
 
 Fate = Literal["baked", "carried", "declared", "dropped"]
 

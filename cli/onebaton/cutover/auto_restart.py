@@ -2,8 +2,8 @@
 
 from collections.abc import Sequence
 
+from onebaton.concurrency.parallel import on_all, on_each
 from onebaton.model.node import SshTarget
-from onebaton.parallel import on_all, on_each
 from onebaton.rollout.steps.step import StepContext
 
 

@@ -19,13 +19,13 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from typing import NoReturn
 
+from onebaton.concurrency.parallel import in_background, on_each
 from onebaton.cutover.auto_restart import arm_auto_restart
 from onebaton.cutover.method import CutMethod
 from onebaton.cutover.phase import CutFacts, Phase, is_released, phase_of
 from onebaton.cutover.single import remove_change_log
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError, UnavailableError
 from onebaton.model.world import World
-from onebaton.parallel import in_background, on_each
 from onebaton.rollout.steps.proof import leads
 from onebaton.rollout.steps.quiet import PostponedError
 from onebaton.rollout.steps.step import require_leads

@@ -8,6 +8,7 @@ Machines that onebaton did not create are left unchanged.
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from onebaton.concurrency.parallel import on_each
 from onebaton.cutover.new_leader import stop_and_mask_all
 from onebaton.cutover.old_generation import name_servers
 from onebaton.cutover.single import remove_change_log
@@ -17,12 +18,11 @@ from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.model.node import Node, NodeState, machine_of, node_at
 from onebaton.model.world import Health, World
 from onebaton.model.zone import Server
-from onebaton.parallel import on_each
-from onebaton.plural import plural
 from onebaton.rollout.plan import Plan, Transition
 from onebaton.rollout.steps.proof import write_once
 from onebaton.rollout.steps.provision import Destroy
 from onebaton.rollout.steps.step import Step, StepContext
+from onebaton.util.plural import plural
 
 
 def plan_finalize(world: World, size: int) -> Plan:

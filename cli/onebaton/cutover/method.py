@@ -6,6 +6,7 @@ from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from functools import partial
 
+from onebaton.concurrency.parallel import on_each
 from onebaton.cutover.downtime import Downtime
 from onebaton.cutover.new_leader import NewLeader, forget
 from onebaton.cutover.old_generation import OldGeneration
@@ -13,7 +14,6 @@ from onebaton.cutover.single import prepare_solo
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model.facts import FrontEndFacts
 from onebaton.model.node import SshTarget
-from onebaton.parallel import on_each
 from onebaton.rollout.steps.files import FileHandOver
 from onebaton.rollout.steps.step import StepContext, require_leads
 

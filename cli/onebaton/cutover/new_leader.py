@@ -4,16 +4,16 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
+from onebaton.concurrency.parallel import on_all, on_each
+from onebaton.concurrency.waiting import Pending
 from onebaton.cutover.downtime import Downtime
 from onebaton.cutover.phase import has_written
 from onebaton.errors import OnebatonError, StepFailedError, UnavailableError, ZoneRefusal
 from onebaton.model.facts import FrontEndFacts
 from onebaton.model.node import NodeState, SshTarget
 from onebaton.model.zone import RaftState, Server
-from onebaton.parallel import on_all, on_each
 from onebaton.rollout.steps.proof import require_stopped_and_masked
 from onebaton.rollout.steps.step import StepContext
-from onebaton.waiting import Pending
 
 POLL_S = 0.05
 #: Two polls have to fit into one term of a candidate, which lasts a second or more.

@@ -1,8 +1,8 @@
 """The cut by offline migration: the whole database is migrated during the downtime."""
 
+from onebaton.concurrency.parallel import in_background
 from onebaton.cutover.method import CutMethod, require_reached
 from onebaton.model.facts import FrontEndFacts
-from onebaton.parallel import in_background
 from onebaton.rollout.steps.proof import require_parity_before_start, ship_until_caught_up
 
 

@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Self
 
+from onebaton.concurrency.parallel import on_all, on_each
 from onebaton.cutover.downtime import Downtime
 from onebaton.cutover.restart import start_servers, wait_until_serving
 from onebaton.cutover.single import remove_change_log, route_vips_back
@@ -12,7 +13,6 @@ from onebaton.model.cutover import CutoverRecord
 from onebaton.model.node import SshTarget
 from onebaton.model.world import World
 from onebaton.model.zone import Server
-from onebaton.parallel import on_all, on_each
 from onebaton.rollout.steps.hand_over import DRAIN_S
 from onebaton.rollout.steps.proof import wait_one_vip_holder
 from onebaton.rollout.steps.step import StepContext, host_of

@@ -5,14 +5,14 @@ from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field, replace
 from functools import partial
 
+from onebaton.concurrency.parallel import on_all
+from onebaton.concurrency.waiting import Pending
 from onebaton.errors import RefusedError
 from onebaton.model.cutover import ONEDB_TIMEOUT_S
 from onebaton.model.facts import FrontEndFacts, PremigratedCopy, PremigrationStage
 from onebaton.model.node import SshTarget
 from onebaton.model.world import World
 from onebaton.model.zone import SOLO_ID, RaftState, Server, Zone, grpc_endpoint
-from onebaton.parallel import on_all
-from onebaton.plural import plural
 from onebaton.rollout.situation import Situation, stage_of
 from onebaton.rollout.steps.admission import is_waiting_as, start_outside
 from onebaton.rollout.steps.proof import require_parity_after_catch_up, until_caught_up
@@ -23,7 +23,7 @@ from onebaton.rollout.steps.step import (
     predict_server_ids,
     with_facts,
 )
-from onebaton.waiting import Pending
+from onebaton.util.plural import plural
 
 COMPLETE_STAGES = (PremigrationStage.MIGRATED, PremigrationStage.HELD)
 #: After a batch with at most this many log records a copy counts as in sync. Steady writes may

@@ -4,13 +4,13 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
+from onebaton.concurrency.parallel import on_each
+from onebaton.concurrency.waiting import Pending
 from onebaton.cutover.downtime import wait_first_write
 from onebaton.errors import OnebatonError, StepFailedError, UnavailableError
 from onebaton.model.node import SshTarget
 from onebaton.model.zone import RaftStatus, Server, majority
-from onebaton.parallel import on_each
 from onebaton.rollout.steps.step import StepContext
-from onebaton.waiting import Pending
 
 POLL_S = 0.1
 #: As a leader sends them by default.

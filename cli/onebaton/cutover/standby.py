@@ -4,13 +4,13 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
 
+from onebaton.concurrency.parallel import in_background, on_all, on_each
 from onebaton.cutover.method import CutMethod, require_reached
 from onebaton.cutover.prepare import hold, require_replica_parity, start_followers
 from onebaton.errors import DeadlineError, OnebatonError, StepFailedError
 from onebaton.model.cutover import SETTINGS
 from onebaton.model.facts import FrontEndFacts, PremigrationStage
 from onebaton.model.node import SshTarget
-from onebaton.parallel import in_background, on_all, on_each
 from onebaton.rollout.situation import stage_of
 from onebaton.rollout.steps.proof import require_parity_before_start
 

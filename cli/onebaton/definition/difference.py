@@ -6,11 +6,11 @@ from collections.abc import Iterator
 
 from onebaton.definition.records import Definition
 from onebaton.definition.settings import DECLARED
-from onebaton.lists import list_changes
 from onebaton.model.secret import SUSPECTED_SECRET
 from onebaton.node.config.overlay.model import Entry
 from onebaton.node.config.overlay.syntax import REFERENCE
-from onebaton.plural import plural
+from onebaton.util.lists import list_changes
+from onebaton.util.plural import plural
 
 SHOWN_LINES = 12
 

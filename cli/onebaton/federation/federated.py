@@ -13,6 +13,8 @@ from functools import partial
 from typing import Self
 from urllib.parse import urlsplit
 
+from onebaton.concurrency.parallel import call_each
+from onebaton.concurrency.waiting import Pending, wait_for
 from onebaton.errors import DeadlineError, RefusedError, UnavailableError, ZoneRefusal
 from onebaton.federation import findings
 from onebaton.federation.ports import FederatedNodes, FederationApi
@@ -21,9 +23,7 @@ from onebaton.model.federation import MASTER_ID, MIGRATED_ON_MASTER, FederatedZo
 from onebaton.model.finding import BlockedError, Finding
 from onebaton.model.node import SshTarget
 from onebaton.model.world import World
-from onebaton.parallel import call_each
 from onebaton.ports import Clock, Reporter
-from onebaton.waiting import Pending, wait_for
 
 #: A zone does not answer, or refuses as it does in an election.
 NO_SERVICE = (UnavailableError, ZoneRefusal)

@@ -2,9 +2,9 @@
 
 from collections.abc import Collection
 
-from onebaton.lists import grouped
 from onebaton.model.federation import MASTER_ID, Peer, RowKey
 from onebaton.model.finding import Finding
+from onebaton.util.lists import grouped
 
 CONNECT = "Check that each zone holds its virtual IP, and is reached from the others and from here."
 REBUILD = "Copy the master's shared tables to the slave (docs/federation.md)."

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from onebaton.concurrency.parallel import in_background, on_each
 from onebaton.errors import OnebatonError
 from onebaton.model.facts import ConfigChange, Examination, ServedCertificate, Undecided, Unknown
 from onebaton.model.finding import Finding
@@ -11,7 +12,6 @@ from onebaton.model.references import Reference
 from onebaton.model.survey import CloudSurvey
 from onebaton.model.world import Member, World
 from onebaton.model.zone import Transients
-from onebaton.parallel import in_background, on_each
 from onebaton.ports import Clock, ZoneApi
 
 #: Maximum number of active VMs, and of images, that are checked.

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 
+from onebaton.concurrency.parallel import call_each
 from onebaton.errors import OnebatonError, RefusedError
 from onebaton.health.evidence import ENABLE_UNIT, against, bake_remedy, differing, stays_down
 from onebaton.health.hypervisor_checks import find_incompatible
@@ -18,11 +19,10 @@ from onebaton.model.survey import CloudSurvey
 from onebaton.model.world import Health, Member, World
 from onebaton.model.zone import RaftStatus, Vip, version_key
 from onebaton.node.inspection.facts import Configurations, NodeConfiguration
-from onebaton.parallel import call_each
-from onebaton.plural import plural
 from onebaton.ports import Platform, ZoneApi
 from onebaton.rollout.progress import PendingChanges, find_unmasked_kept
 from onebaton.rollout.situation import DesiredState, Situation, parked
+from onebaton.util.plural import plural
 
 #: Place, expected, found and remedy, as in :class:`Drift`.
 Deviation = tuple[str, str, str, str]

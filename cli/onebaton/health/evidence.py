@@ -3,8 +3,8 @@
 import re
 from collections.abc import Iterable, Iterator, Mapping
 
-from onebaton.lists import grouped
 from onebaton.model.facts import FrontEndFacts
+from onebaton.util.lists import grouped
 
 _UNITS = (("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10))
 #: How many names or ranges of names :func:`abridge` lists.

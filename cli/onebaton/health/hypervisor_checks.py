@@ -10,12 +10,12 @@ from onebaton.config.inventory import is_accepted
 from onebaton.health.check import DoctorInputs, blocker, check, from_gate, seen, unknown, warning
 from onebaton.health.compatibility import find_removed, find_systems, numbers_of
 from onebaton.health.evidence import abridge, list_values
-from onebaton.lists import grouped
 from onebaton.model.facts import Unknown
 from onebaton.model.finding import Finding, Verdict
 from onebaton.model.survey import CloudSurvey, HostSoftware, is_older_series
 from onebaton.model.world import World
-from onebaton.plural import plural
+from onebaton.util.lists import grouped
+from onebaton.util.plural import plural
 
 #: By package manager: the directory of its repositories, and its commands to upgrade and install.
 _MANAGERS = {

@@ -14,7 +14,6 @@ from onebaton.health.evidence import (
     list_values,
     stays_down,
 )
-from onebaton.lists import grouped
 from onebaton.model.facts import (
     CORRUPTION_REMEDY,
     HOOKS,
@@ -24,8 +23,9 @@ from onebaton.model.facts import (
     Unknown,
 )
 from onebaton.model.finding import Finding, Verdict
-from onebaton.plural import plural
 from onebaton.rollout import gates
+from onebaton.util.lists import grouped
+from onebaton.util.plural import plural
 
 #: With less free disk space, a database is about to stop.
 LEAST_FREE_BYTES = 256 << 20

@@ -15,17 +15,17 @@ from onebaton.health.evidence import (
     list_values,
     machines_by_value,
 )
-from onebaton.lists import name_some
 from onebaton.model.facts import Unknown, is_same_charset
 from onebaton.model.finding import Finding, Verdict
 from onebaton.model.node import NodeState
 from onebaton.model.topology import explain_topology
 from onebaton.model.world import Health
 from onebaton.model.zone import supports_grpc
-from onebaton.plural import plural
 from onebaton.rollout import gates
 from onebaton.rollout.federation_gates import check_zones
 from onebaton.rollout.situation import Situation
+from onebaton.util.lists import name_some
+from onebaton.util.plural import plural
 
 #: Defaults of ELECTION_TIMEOUT_MS and BROADCAST_TIMEOUT_MS (docs/opennebula.md, "Elections").
 ELECTION_MS, BROADCAST_MS = 5000, 500

@@ -8,8 +8,8 @@ from dataclasses import dataclass, replace
 from onebaton.hypervisors.model import Host, Vm
 from onebaton.hypervisors.requirements import is_satisfied
 from onebaton.hypervisors.waves import Wave
-from onebaton.lists import grouped, name_some
 from onebaton.model.finding import Finding
+from onebaton.util.lists import grouped, name_some
 
 NO_CAPACITY = "no other host has the spare capacity"
 #: How many VMs a finding names.

@@ -11,6 +11,8 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Protocol
 
+from onebaton.concurrency.parallel import map_limited
+from onebaton.concurrency.waiting import Pending
 from onebaton.config.inventory import VerifyConfig
 from onebaton.errors import DeadlineError, InterruptedRunError, OnebatonError, StepFailedError
 from onebaton.health.evidence import abridge
@@ -22,9 +24,7 @@ from onebaton.hypervisors.record import HostRecord, Records
 from onebaton.hypervisors.waves import Goal, Wave, Work
 from onebaton.model.facts import Unknown
 from onebaton.model.world import Member
-from onebaton.parallel import map_limited
 from onebaton.rollout.steps.step import StepContext, leader_of
-from onebaton.waiting import Pending
 
 #: Hosts whose migrations or canary VMs are watched at a time: ``oned`` serves 15 connections.
 CALLERS = 8

@@ -15,10 +15,10 @@ from onebaton.errors import StepFailedError
 from onebaton.hypervisors.datastores import choose_datastore
 from onebaton.hypervisors.model import Host, HostState, Vm
 from onebaton.hypervisors.ports import HostPool
-from onebaton.lists import grouped
 from onebaton.model.world import Member
 from onebaton.model.zone import version_key
 from onebaton.rollout.steps.step import StepContext
+from onebaton.util.lists import grouped
 from onebaton.zone.api import DONE, PAGE, OneZone, lcm_state_name, vm_state, vm_state_name
 
 #: By STATE of a host.

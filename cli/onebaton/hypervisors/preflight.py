@@ -9,9 +9,9 @@ from onebaton.health.compatibility import find_systems
 from onebaton.health.evidence import abridge
 from onebaton.hypervisors.model import Cause, Fleet, Inspection, vm_id_of
 from onebaton.hypervisors.waves import Work
-from onebaton.lists import grouped, name_some
 from onebaton.model.finding import Finding
 from onebaton.model.world import Health, Member, World
+from onebaton.util.lists import grouped, name_some
 
 SKIP = "To leave a host as it is, name it in hypervisors.skip."
 _PROBLEMS: Mapping[Cause, tuple[str, str]] = {

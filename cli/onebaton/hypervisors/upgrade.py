@@ -6,6 +6,8 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Self
 
+from onebaton.concurrency.parallel import map_limited
+from onebaton.concurrency.waiting import Pending
 from onebaton.config.inventory import VerifyConfig
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError, UsageError
 from onebaton.health.evidence import abridge
@@ -19,11 +21,9 @@ from onebaton.hypervisors.waves import DEFERRED, Goal, Progress, Wave, Work, lis
 from onebaton.model.facts import Unknown
 from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.model.world import Member, World
-from onebaton.parallel import map_limited
-from onebaton.plural import plural
 from onebaton.ports import Reporter
 from onebaton.rollout.steps.step import StepContext, leader_of
-from onebaton.waiting import Pending
+from onebaton.util.plural import plural
 
 #: Hosts that the pre-flight logs in to at a time.
 INSPECTED_AT_ONCE = 25

@@ -12,11 +12,11 @@ from onebaton.config.hypervisors import HostUpgradeConfig
 from onebaton.health.evidence import abridge
 from onebaton.hypervisors.model import Fleet, Host, Machine
 from onebaton.hypervisors.record import HostRecord
-from onebaton.lists import grouped
 from onebaton.model.facts import Unknown
 from onebaton.model.survey import is_older_series
 from onebaton.model.zone import version_key
 from onebaton.options import HostRequest
+from onebaton.util.lists import grouped
 
 #: The kinds of steps: with packages, a drain or a reboot; and with the drivers alone.
 KINDS = ("hypervisors", "drivers")

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from itertools import compress
 
+from onebaton.concurrency.parallel import map_limited
 from onebaton.config.release_urls import series_of, split_url
 from onebaton.config.repository import RepositoryConfig
 from onebaton.errors import ConfigError, UnavailableError
@@ -17,7 +18,6 @@ from onebaton.image.repository import (
     read_index,
 )
 from onebaton.model.zone import version_key
-from onebaton.parallel import map_limited
 
 #: A repository for hypervisors may have only the second.
 _MAIN = ("opennebula", "opennebula-common")

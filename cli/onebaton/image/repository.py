@@ -17,10 +17,10 @@ import requests
 from debian.deb822 import Packages
 from debian.debian_support import Version
 
+from onebaton.concurrency.parallel import within
 from onebaton.config.repository import RepositoryConfig
 from onebaton.errors import ConfigError, UnavailableError
 from onebaton.model.secret import Secret
-from onebaton.parallel import within
 
 #: To download one index; OpenNebula's are below 100 kB.
 DOWNLOAD_TIMEOUT_S = 60.0

@@ -7,12 +7,12 @@ interrupted one. They are stopped on one generation before they are started on t
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
+from onebaton.concurrency.parallel import on_each
 from onebaton.errors import OnebatonError, StepFailedError
 from onebaton.jobs.adapter import SshJobs
 from onebaton.jobs.rules import list_runners
 from onebaton.model.node import SshTarget, machine_of
 from onebaton.model.world import World
-from onebaton.parallel import on_each
 from onebaton.ports import Reporter
 from onebaton.rollout.progress import RolloutRecord
 

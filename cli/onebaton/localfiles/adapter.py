@@ -7,7 +7,6 @@ from contextlib import suppress
 from dataclasses import dataclass
 from posixpath import dirname, normpath
 
-from onebaton.lists import group_rows, grouped
 from onebaton.localfiles.model import (
     Directory,
     DriverWork,
@@ -23,6 +22,7 @@ from onebaton.node.access.answers import parse_or_raise
 from onebaton.node.access.script_errors import explain_failure
 from onebaton.node.adapter import NodeAdapter
 from onebaton.process import ProgramError
+from onebaton.util.lists import group_rows, grouped
 from onebaton.zone.api import vm_state
 
 #: For a script that reads the names of all files, or the database's images.

@@ -6,7 +6,6 @@ from dataclasses import dataclass, field
 from posixpath import dirname
 
 from onebaton.errors import OnebatonError, StepFailedError
-from onebaton.lists import name_some
 from onebaton.localfiles.model import Listing, Owner, stem_of
 from onebaton.localfiles.ports import Disks
 from onebaton.localfiles.rules import Comparison
@@ -15,6 +14,7 @@ from onebaton.model.node import SshTarget, machine_of
 from onebaton.model.world import World
 from onebaton.ports import Reporter, Store
 from onebaton.state.store import Note
+from onebaton.util.lists import name_some
 
 #: How often entries that have changed during their copy are copied.
 MAX_ROUNDS = 3

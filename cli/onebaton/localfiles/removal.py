@@ -4,15 +4,15 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
+from onebaton.concurrency.parallel import on_each
 from onebaton.config.inventory import is_accepted
 from onebaton.errors import OnebatonError, RefusedError
-from onebaton.lists import name_some
 from onebaton.localfiles.model import Listing, Owner, Usage
 from onebaton.localfiles.mover import Mover
 from onebaton.model.losses import offer_losses
 from onebaton.model.node import Node, NodeState, SshTarget
-from onebaton.parallel import on_each
 from onebaton.ports import FrontEndConfiguration
+from onebaton.util.lists import name_some
 
 
 @dataclass

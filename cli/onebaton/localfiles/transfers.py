@@ -5,11 +5,11 @@ from dataclasses import dataclass, field
 from secrets import token_hex
 
 from onebaton.errors import RefusedError
-from onebaton.lists import name_some
 from onebaton.localfiles.model import UNREADABLE, Listing, Transfer, Usage
 from onebaton.localfiles.ports import Disks
 from onebaton.localfiles.rules import Comparison, list_new_history
 from onebaton.model.node import SshTarget
+from onebaton.util.lists import name_some
 
 #: For one copy, which may be the first of terabytes. A stalled one ends after two minutes.
 ROUND_TIMEOUT_S = 7 * 86400.0

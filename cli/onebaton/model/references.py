@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
-from onebaton.lists import name_some
+from onebaton.util.lists import name_some
 
 #: How many ids or addresses are named.
 _NAMED = 10

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from onebaton import shell
+from onebaton.concurrency.waiting import Pending, wait_for
 from onebaton.errors import DeadlineError, UnavailableError
 from onebaton.model.facts import ConfigChange, FrontEndFacts, Unknown
 from onebaton.model.node import SshTarget
@@ -23,7 +24,6 @@ from onebaton.node.seeding.adapter import NodeSeeding
 from onebaton.node.seeding.seed import Seeding
 from onebaton.node.service.service import OnedService
 from onebaton.ports import FrontEnds
-from onebaton.waiting import Pending, wait_for
 
 #: Timeout for a connection to another server's machine.
 TCP_PROBE_S = 5

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from onebaton import shell
+from onebaton.concurrency.parallel import on_each
 from onebaton.errors import OnebatonError
 from onebaton.model.world import Member, World
 from onebaton.node.access.answers import parse_or_raise
@@ -16,7 +17,6 @@ from onebaton.operations.actions import Action, Call, Once, Program
 from onebaton.operations.model import Inspection, Operation, Place, ServiceOperation, VmOperation
 from onebaton.operations.ports import Operations
 from onebaton.operations.survey import Survey, term_of
-from onebaton.parallel import on_each
 from onebaton.rollout.steps.step import leader_of
 from onebaton.zone.api import OneZone
 

@@ -5,7 +5,6 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 
 from onebaton.errors import OnebatonError
-from onebaton.lists import name_some
 from onebaton.model.node import SshTarget
 from onebaton.model.world import Member, World
 from onebaton.operations.handover import limits
@@ -15,6 +14,7 @@ from onebaton.operations.model import Origin
 from onebaton.operations.ports import Operations
 from onebaton.ports import Clock, Reporter
 from onebaton.rollout.steps.quiet import OperationGuard, PostponedError
+from onebaton.util.lists import name_some
 
 #: How long they are waited for right before the downtime. A cut's last batch grows meanwhile.
 LAST_WAIT_S = 15.0

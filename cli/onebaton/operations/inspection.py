@@ -4,8 +4,8 @@ import json
 import re
 from collections.abc import Iterable
 
-from onebaton.lists import group_rows, grouped
 from onebaton.operations.model import ImageOperation, Inspection, Operation, VmOperation, Volume
+from onebaton.util.lists import group_rows, grouped
 
 #: How a command line names any VM or image: by a volume, a domain, a directory or a UUID.
 _ANY_OBJECT = re.compile(r"\bone-(sys-)?\d|/datastores/+\d+/+\d|\b\w{8}(-\w{4}){3}-\w{12}\b")

@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from itertools import takewhile
 from typing import NamedTuple, Self
 
-from onebaton.lists import group_rows, grouped
 from onebaton.operations.model import Operation, Origin
+from onebaton.util.lists import group_rows, grouped
 from onebaton.zone.api import image_state, vm_state
 
 #: An operation that began earlier is not resumed without asking.

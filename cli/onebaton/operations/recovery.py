@@ -9,6 +9,8 @@ import threading
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 
+from onebaton.concurrency.parallel import map_limited
+from onebaton.concurrency.waiting import Pending
 from onebaton.errors import (
     DeadlineError,
     InterruptedRunError,
@@ -16,7 +18,6 @@ from onebaton.errors import (
     UnavailableError,
     ZoneRefusal,
 )
-from onebaton.lists import name_some
 from onebaton.model.losses import offer_losses
 from onebaton.model.world import World
 from onebaton.operations import rules
@@ -26,11 +27,10 @@ from onebaton.operations.model import BOOTED, Operation, Origin, ServiceOperatio
 from onebaton.operations.ports import Operations
 from onebaton.operations.record import Decision, RecoveryRecord
 from onebaton.operations.vm_rules import RULES
-from onebaton.parallel import map_limited
-from onebaton.plural import plural
 from onebaton.rollout.steps.step import StepContext, leader_of, require_leads
 from onebaton.state.store import Note
-from onebaton.waiting import Pending
+from onebaton.util.lists import name_some
+from onebaton.util.plural import plural
 
 #: How long the drivers of a former leader are waited for.
 TIMEOUT_S = 600.0

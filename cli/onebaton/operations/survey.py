@@ -7,7 +7,6 @@ from xml.etree.ElementTree import Element
 
 from onebaton import shell
 from onebaton.errors import ZoneRefusal
-from onebaton.lists import group_rows, grouped
 from onebaton.model.world import Member
 from onebaton.node.access.answers import parse_or_raise
 from onebaton.node.access.ssh import Ssh
@@ -24,6 +23,7 @@ from onebaton.operations.model import (
 from onebaton.operations.objects import number
 from onebaton.operations.origins import History
 from onebaton.operations.service_rules import PENDING, SCALING, find_shrinking
+from onebaton.util.lists import group_rows, grouped
 from onebaton.zone.api import NO_EXISTS, OneZone, vm_state
 
 TIMEOUT_S = 120.0

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from onebaton import process
+from onebaton.concurrency.parallel import on_all
 from onebaton.config import schema
 from onebaton.errors import (
     ConfigError,
@@ -27,7 +28,6 @@ from onebaton.errors import (
 )
 from onebaton.model.image import Image, Schema
 from onebaton.model.node import Node, NodeSpec, NodeState, RecordedChange, SshTarget
-from onebaton.parallel import on_all
 from onebaton.platform.nodes import (
     Difference,
     Inventory,

@@ -14,6 +14,7 @@ from ipaddress import IPv4Address
 from pathlib import Path
 from typing import ClassVar
 
+from onebaton.concurrency.waiting import Pending, wait_for
 from onebaton.errors import (
     ConfigError,
     DeadlineError,
@@ -27,7 +28,6 @@ from onebaton.model.node import Node, NodeSpec, NodeState, Preview, RecordedChan
 from onebaton.platform.terraform import Resource, S3Backend, SavedPlan, Terraform
 from onebaton.ports import Clock, Reporter, TrialNode
 from onebaton.templates import part
-from onebaton.waiting import Pending, wait_for
 
 QUERY_TIMEOUT_S = 30.0
 HOST_KEY = "/etc/ssh/ssh_host_ed25519_key.pub"

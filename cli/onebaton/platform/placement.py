@@ -10,7 +10,7 @@ from onebaton.errors import ConfigError, RefusedError
 from onebaton.model.finding import Finding
 from onebaton.model.hosts import Placement, Requirement
 from onebaton.model.node import NodeSpec
-from onebaton.plural import plural
+from onebaton.util.plural import plural
 
 #: A disk grows as it is written. With less free space for each, the first seed may fail.
 LEAST_DISK_GIB = 8

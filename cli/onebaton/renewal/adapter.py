@@ -3,6 +3,7 @@
 from base64 import b64decode
 from collections.abc import Collection
 
+from onebaton.concurrency.waiting import Pending, wait_for
 from onebaton.errors import StepFailedError
 from onebaton.model.facts import ServedCertificate
 from onebaton.model.node import SshTarget
@@ -12,7 +13,6 @@ from onebaton.node.adapter import NodeAdapter
 from onebaton.node.config.configuration import Files, pack_files, read_files
 from onebaton.node.config.overlay.model import SERVICES
 from onebaton.renewal.certificates import describe_served
-from onebaton.waiting import Pending, wait_for
 
 INSTALL_TIMEOUT_S, RELOAD_S = 180.0, 30.0
 

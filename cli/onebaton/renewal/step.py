@@ -4,7 +4,6 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
 from onebaton.errors import RefusedError
-from onebaton.lists import name_some
 from onebaton.model.node import SshTarget
 from onebaton.model.world import World
 from onebaton.node.config.configuration import File, Files
@@ -12,6 +11,7 @@ from onebaton.node.config.overlay.model import STATEMENTS, Overlay, syntax_of
 from onebaton.node.config.overlay.syntax import REFERENCE, Reveal
 from onebaton.renewal import certificates
 from onebaton.rollout.steps.step import Step, StepContext
+from onebaton.util.lists import name_some
 
 STEP_ID = "renew:secrets"
 NAMED = 6

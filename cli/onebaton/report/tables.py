@@ -18,13 +18,11 @@ from onebaton.health.doctor import DoctorView
 from onebaton.health.drift import DriftView
 from onebaton.hypervisors.status import HostsView
 from onebaton.image.catalogue import ImageRow, ImageView, PackageRow
-from onebaton.lists import grouped
 from onebaton.model.finding import Verdict
 from onebaton.model.image import Image, short_name
 from onebaton.model.node import ClonePhase
 from onebaton.model.world import Health
 from onebaton.planner import PlanRow, PlanView
-from onebaton.plural import plural
 from onebaton.report.kept import KeptRow
 from onebaton.report.parts import (
     Columns,
@@ -39,6 +37,8 @@ from onebaton.report.rehearsal import describe_rehearsal
 from onebaton.report.run import describe_run
 from onebaton.report.status import CloneRow, ClonesView, CloneView, StatusView
 from onebaton.report.wrapping import wrap
+from onebaton.util.lists import grouped
+from onebaton.util.plural import plural
 from onebaton.views import BackupRow, RehearsalView, ReportView, RollbackView
 
 Shown = (

@@ -11,9 +11,9 @@ from onebaton.errors import OnebatonError
 from onebaton.hypervisors.step import hosts_in
 from onebaton.hypervisors.waves import KINDS
 from onebaton.model.finding import Verdict
-from onebaton.plural import plural
 from onebaton.review.artefact import Artefact, PlannedFinding, RollbackArtefact, essence
 from onebaton.templates import render_template
+from onebaton.util.plural import plural
 from onebaton.views import RehearsalView
 
 #: GitHub takes 65,536 characters in a comment; GitLab a million.

@@ -9,17 +9,17 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Self
 
+from onebaton.concurrency.parallel import on_all, on_each
+from onebaton.concurrency.waiting import Pending
 from onebaton.cutover.downtime import timed, wait_first_write
 from onebaton.cutover.new_leader import LEAD_S, POLL_S, stop_and_mask_all
 from onebaton.cutover.old_generation import OldGeneration
 from onebaton.errors import DeadlineError
 from onebaton.model.node import SshTarget
 from onebaton.model.zone import majority
-from onebaton.parallel import on_all, on_each
 from onebaton.rollback.ports import Reversal
 from onebaton.rollout.steps.admission import FIRST_TERM
 from onebaton.rollout.steps.proof import leads
-from onebaton.waiting import Pending
 
 
 @dataclass(frozen=True, slots=True)

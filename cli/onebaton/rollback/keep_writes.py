@@ -11,6 +11,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 
+from onebaton.concurrency.parallel import in_background, on_all, on_each
 from onebaton.cutover.auto_restart import arm_auto_restart
 from onebaton.errors import (
     DeadlineError,
@@ -23,7 +24,6 @@ from onebaton.localfiles.mover import list_holders
 from onebaton.model.cutover import CutoverRecord, CutoverState, RollbackMethod
 from onebaton.model.node import SshTarget
 from onebaton.model.world import World
-from onebaton.parallel import in_background, on_all, on_each
 from onebaton.rollback.held import HeldServers
 from onebaton.rollback.methods import Method, Switch, remove_new_rules
 from onebaton.rollback.model import Sides

@@ -4,13 +4,13 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 
 from onebaton.errors import OnebatonError, RefusedError
-from onebaton.lists import grouped, name_some
 from onebaton.model.cutover import WritesSinceCut
 from onebaton.model.facts import Unknown
 from onebaton.model.losses import STALE_OBJECTS, AcceptedLosses
 from onebaton.ports import Databases
 from onebaton.rollback.model import Difference, Sides
 from onebaton.rollback.ports import Comparison
+from onebaton.util.lists import grouped, name_some
 
 #: The table in which the probes of a rollout write.
 _DOCUMENTS = "document_pool"

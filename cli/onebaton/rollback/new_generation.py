@@ -5,6 +5,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Self
 
+from onebaton.concurrency.parallel import on_each
 from onebaton.cutover.restart import start_servers, wait_until_serving
 from onebaton.errors import DeadlineError, OnebatonError, RefusedError, UnavailableError
 from onebaton.model.cutover import CutoverRecord
@@ -13,7 +14,6 @@ from onebaton.model.node import SshTarget
 from onebaton.model.world import World
 from onebaton.model.zone import Server, majority
 from onebaton.node.database.object_xml import UNREACHABLE_ENDPOINTS
-from onebaton.parallel import on_each
 from onebaton.rollout.steps.hand_over import DRAIN_S
 from onebaton.rollout.steps.proof import leads
 from onebaton.rollout.steps.step import StepContext, host_named

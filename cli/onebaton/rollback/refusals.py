@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from onebaton.model.finding import BlockedError, Finding
-from onebaton.plural import plural
+from onebaton.util.plural import plural
 
 FEDERATION = Finding(
     "federation",

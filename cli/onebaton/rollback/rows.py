@@ -8,7 +8,7 @@ from typing import NamedTuple, Self, TypeAlias
 
 from lxml import etree
 
-from onebaton.lists import grouped
+from onebaton.util.lists import grouped
 
 Element: TypeAlias = etree._Element
 #: An object: its table and its id.

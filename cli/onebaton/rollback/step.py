@@ -8,6 +8,8 @@ to start, and it is deleted last.
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 
+from onebaton.concurrency.parallel import on_each
+from onebaton.concurrency.waiting import Pending
 from onebaton.cutover.new_leader import forget, stop_and_mask_all
 from onebaton.cutover.old_generation import OldGeneration, name_servers
 from onebaton.errors import OnebatonError, RefusedError
@@ -15,13 +17,11 @@ from onebaton.localfiles.mover import list_holders
 from onebaton.model.cutover import CutoverState, RollbackMethod, RollbackProgress, RollbackStage
 from onebaton.model.world import World
 from onebaton.model.zone import Server
-from onebaton.parallel import on_each
 from onebaton.rollback.methods import Method, Switch
 from onebaton.rollback.new_generation import NewGeneration, find_reachable
 from onebaton.rollback.sides import find_sides
 from onebaton.rollout.steps.proof import leads, wait_one_vip_holder
 from onebaton.rollout.steps.step import Step, StepContext
-from onebaton.waiting import Pending
 
 
 @dataclass(frozen=True, slots=True)

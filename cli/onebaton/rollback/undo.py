@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import partial
 
+from onebaton.concurrency.parallel import on_all, on_each
 from onebaton.cutover.new_leader import stop_and_mask_all
 from onebaton.cutover.old_generation import OldGeneration
 from onebaton.errors import OnebatonError, RefusedError
@@ -15,7 +16,6 @@ from onebaton.model.cutover import CutoverRecord, CutoverState, RollbackMethod, 
 from onebaton.model.facts import FrontEndFacts
 from onebaton.model.world import World
 from onebaton.model.zone import majority
-from onebaton.parallel import on_all, on_each
 from onebaton.rollback.new_generation import UNREACHABLE, NewGeneration
 from onebaton.rollback.ports import Reversal
 from onebaton.rollback.sides import find_sides

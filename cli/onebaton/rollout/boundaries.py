@@ -19,7 +19,6 @@ from onebaton.errors import (
     UnavailableError,
 )
 from onebaton.model.world import Health, World
-from onebaton.plural import plural
 from onebaton.ports import Reporter
 from onebaton.rollout.events import EventStream, Paused
 from onebaton.rollout.numbers import StepNumbers
@@ -30,6 +29,7 @@ from onebaton.rollout.stage_progress import Progress, Soak, Waiting
 from onebaton.rollout.stages import CUT, WINDOW_STAGES, Itinerary, itinerary
 from onebaton.rollout.steps.step import StepContext
 from onebaton.state.store import Note
+from onebaton.util.plural import plural
 from onebaton.views import StageRow
 
 

@@ -10,12 +10,12 @@ from onebaton.config.schema import HypervisorsConfig
 from onebaton.errors import OnebatonError
 from onebaton.model.node import SshTarget
 from onebaton.model.zone import Hypervisor
-from onebaton.plural import plural
 from onebaton.ports import Hypervisors
 from onebaton.rollout.recorder import RunRecorder
 from onebaton.rollout.runner import Outcome
 from onebaton.rollout.signals import stop_on_signals
 from onebaton.rollout.steps.step import StepContext, leader_of
+from onebaton.util.plural import plural
 from onebaton.views import StepRow
 
 

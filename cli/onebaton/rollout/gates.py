@@ -17,13 +17,13 @@ from onebaton.model.image import UNKNOWN_SCHEMA
 from onebaton.model.node import Node, NodeState, machine_of
 from onebaton.model.world import Comparison, Health, Member
 from onebaton.model.zone import version_key
-from onebaton.plural import plural
 from onebaton.rollout.situation import (
     Situation,
     is_machine_gone,
     is_stopped_and_masked,
     parked,
 )
+from onebaton.util.plural import plural
 
 Gate = Callable[[Situation], Iterator[Finding]]
 

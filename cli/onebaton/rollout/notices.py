@@ -7,9 +7,9 @@ from collections.abc import Callable, Collection
 from dataclasses import asdict, dataclass, field
 from typing import Self
 
+from onebaton.concurrency.parallel import within
 from onebaton.config.schema import Event
 from onebaton.model.secret import Secret
-from onebaton.parallel import within
 from onebaton.ports import Reporter
 
 

@@ -23,7 +23,6 @@ from dataclasses import dataclass
 from onebaton.config.schema import Stage
 from onebaton.model.cutover import CutoverState
 from onebaton.model.world import Health, Member, World
-from onebaton.plural import plural
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.situation import is_stopped_and_masked
 from onebaton.rollout.steps.hand_over import HandOver
@@ -31,6 +30,7 @@ from onebaton.rollout.steps.join import Join
 from onebaton.rollout.steps.provision import Provision, Seed
 from onebaton.rollout.steps.retire import Retire, Swap
 from onebaton.rollout.steps.step import Step
+from onebaton.util.plural import plural
 
 #: Stages of a rollout to the same schema.
 ROLL: tuple[Stage, ...] = ("provisioned", "joined", "handed-over", "retired")

@@ -17,12 +17,12 @@ from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 from botocore.parsers import ResponseParserError
 
+from onebaton.concurrency.parallel import within
+from onebaton.concurrency.waiting import Pending
 from onebaton.config.aws import AwsConfig
 from onebaton.config.schema import S3Config, SecretsConfig
 from onebaton.config.types import bucket_and_prefix
 from onebaton.errors import ConfigError, DeadlineError, OnebatonError, UnavailableError
-from onebaton.parallel import within
-from onebaton.waiting import Pending
 
 if TYPE_CHECKING:
     from mypy_boto3_ec2.client import EC2Client

@@ -7,10 +7,10 @@ from onebaton.backup import backup as backups
 from onebaton.backup.backup import Backup, BackupTaker, LatestBackup
 from onebaton.context import Context
 from onebaton.errors import RefusedError, UsageError
-from onebaton.lists import name_some
 from onebaton.model.world import World
 from onebaton.usecases.change import make_step_context, require_no_clone
 from onebaton.usecases.observation import observe
+from onebaton.util.lists import name_some
 from onebaton.views import BackupRow
 
 

@@ -4,6 +4,7 @@ from dataclasses import replace
 from functools import partial
 
 from onebaton.adoption.inventory import review, review_image
+from onebaton.concurrency.parallel import on_each
 from onebaton.context import Context
 from onebaton.errors import OnebatonError
 from onebaton.health.check import DoctorInputs
@@ -18,7 +19,6 @@ from onebaton.node.access.answers import query_each
 from onebaton.node.config.configuration import unread
 from onebaton.node.config.oned_conf import hook_of
 from onebaton.operations.model import Origin
-from onebaton.parallel import on_each
 from onebaton.rollout.situation import DesiredState, Situation
 from onebaton.rollout.steps.step import desired_nodes, leader_of
 from onebaton.usecases.host_run import observe_hosts

@@ -7,7 +7,6 @@ from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError
 from onebaton.health import drift
 from onebaton.hypervisors.record import Records
-from onebaton.lists import grouped, name_some
 from onebaton.model.world import World
 from onebaton.node.config.overlay.fetch import ServerFiles
 from onebaton.node.inspection.facts import Configurations
@@ -17,6 +16,7 @@ from onebaton.usecases.outdated import find_unbaked
 from onebaton.usecases.overlay import add_edits, read_servers
 from onebaton.usecases.renewal import plan_renewal
 from onebaton.usecases.target import Target
+from onebaton.util.lists import grouped, name_some
 
 #: Deadline of a call to an address where no server should answer, in seconds.
 STRANGER_S = 2.0

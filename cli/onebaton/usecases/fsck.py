@@ -6,8 +6,8 @@ from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError
 from onebaton.model.node import SshTarget
 from onebaton.node.cutover.repair import by_subject, subject_of
-from onebaton.plural import plural
 from onebaton.usecases.observation import observe
+from onebaton.util.plural import plural
 
 #: How many findings a rollout's report names.
 NAMED = 5

@@ -13,12 +13,12 @@ from onebaton.hypervisors.waves import Goal, Wave, Work, warn_of_bridges
 from onebaton.model.node import node_at
 from onebaton.model.world import World
 from onebaton.options import HostRequest
-from onebaton.plural import plural
 from onebaton.rollout.boundaries import explain_closed
 from onebaton.rollout.plan import Plan
 from onebaton.usecases.change import Change, make_step_context
 from onebaton.usecases.observation import observe
 from onebaton.usecases.park import park_server, unpark_server
+from onebaton.util.plural import plural
 
 
 def observe_hosts(

@@ -15,7 +15,6 @@ from onebaton.model.finding import Finding
 from onebaton.model.world import World
 from onebaton.options import HostRequest
 from onebaton.planner import PlanView, describe_step
-from onebaton.plural import plural
 from onebaton.review import plan_file
 from onebaton.review.artefact import HostsArtefact, PlanOptions
 from onebaton.review.use import HostsGuard
@@ -26,6 +25,7 @@ from onebaton.usecases.losses import suggesting_settings
 from onebaton.usecases.observation import observe
 from onebaton.usecases.plan import HOUR_S, read_key, read_settings
 from onebaton.usecases.review import NoGuard, open_plan_file, require_trusted
+from onebaton.util.plural import plural
 from onebaton.views import ReportView
 
 PLAN, UPGRADE = "hypervisors plan", "hypervisors upgrade"

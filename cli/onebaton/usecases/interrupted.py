@@ -5,14 +5,14 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass, field, replace
 
 from onebaton.context import Context
-from onebaton.lists import name_some
 from onebaton.model.world import World
 from onebaton.operations.model import Origin
 from onebaton.operations.record import Decision
 from onebaton.operations.recovery import Recovery, StrandedError
-from onebaton.plural import plural
 from onebaton.rollout.recorder import RunRecorder
 from onebaton.rollout.steps.step import StepContext
+from onebaton.util.lists import name_some
+from onebaton.util.plural import plural
 from onebaton.views import StepRow
 
 STEP_ID, DELIVERY_ID = "operations:recover", "operations:deliver"

@@ -8,13 +8,13 @@ from onebaton.cloud.checks import NAMED, list_failures, list_remedies
 from onebaton.cloud.guard import Generations
 from onebaton.context import Context
 from onebaton.errors import OnebatonError
-from onebaton.lists import grouped
 from onebaton.model.cutover import CutoverRecord
 from onebaton.model.finding import BlockedError, Finding, Verdict
 from onebaton.model.losses import offer_losses
 from onebaton.model.node import NodeState
 from onebaton.model.world import World
 from onebaton.rollback.sides import find_sides, has_new_leader, may_have_served
+from onebaton.util.lists import grouped
 
 
 def check_cloud(context: Context, world: World, record: CutoverRecord) -> Sequence[Finding]:

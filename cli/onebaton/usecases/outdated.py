@@ -3,13 +3,13 @@
 from dataclasses import dataclass
 
 from onebaton.context import Context
-from onebaton.lists import list_changes, name_some
 from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.model.world import World
 from onebaton.rollout.gates import FINALIZE_OR_UNDO
 from onebaton.rollout.plan import Plan
 from onebaton.usecases.overlay import check_against_image, find_conflicts, read_servers
 from onebaton.usecases.target import Target
+from onebaton.util.lists import list_changes, name_some
 
 NAMED = 10
 _DRIVERS, _HOOKS = " /var/lib/one/remotes/", " /var/lib/one/remotes/hooks/"

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from onebaton.concurrency.parallel import on_each
 from onebaton.context import Context
 from onebaton.errors import OnebatonError
 from onebaton.model.finding import Finding
@@ -13,7 +14,6 @@ from onebaton.node.config.overlay import directory
 from onebaton.node.config.overlay.fetch import ServerFiles, fetch_edits
 from onebaton.node.config.overlay.merge import Merge
 from onebaton.node.config.overlay.model import Overlay
-from onebaton.parallel import on_each
 
 
 def read_servers(context: Context, world: World) -> list[ServerFiles]:

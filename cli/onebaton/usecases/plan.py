@@ -5,6 +5,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 import onebaton
+from onebaton.concurrency.parallel import in_background
 from onebaton.config.load import load
 from onebaton.config.types import SecretSource
 from onebaton.context import Context
@@ -22,7 +23,6 @@ from onebaton.model.secret import Secret
 from onebaton.model.world import World
 from onebaton.node.config.overlay.directory import read_overlay
 from onebaton.options import Options
-from onebaton.parallel import in_background
 from onebaton.planner import PlanView, describe_roll, plan_roll
 from onebaton.review.artefact import Artefact, PlanOptions
 from onebaton.review.compose import compose, first_nodes

@@ -2,10 +2,10 @@
 
 from onebaton.context import Context
 from onebaton.operations.model import Origin
-from onebaton.plural import plural
 from onebaton.rollout.steps.step import leader_of
 from onebaton.usecases.change import begin_change, require_no_clone
 from onebaton.usecases.observation import observe
+from onebaton.util.plural import plural
 from onebaton.views import ReportView
 
 

@@ -9,7 +9,6 @@ from onebaton.backup.restore import RestoreRecord, restore_note
 from onebaton.config.schema import ModuleConfig
 from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError, UsageError
-from onebaton.lists import name_some
 from onebaton.model.image import Image
 from onebaton.model.node import NodeState
 from onebaton.model.world import World
@@ -24,6 +23,7 @@ from onebaton.usecases.backup import choose_backup, read_backups
 from onebaton.usecases.bootstrap import complete_zone
 from onebaton.usecases.change import Change, begin_change, make_step_context, require_no_clone
 from onebaton.usecases.observation import observe
+from onebaton.util.lists import name_some
 from onebaton.views import ReportView
 
 

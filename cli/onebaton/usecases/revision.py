@@ -5,15 +5,15 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 
+from onebaton.concurrency.parallel import on_each
 from onebaton.context import Context
 from onebaton.definition.difference import describe_difference, only_declares_more
 from onebaton.definition.records import Definition, find_record
 from onebaton.errors import ConfigError
-from onebaton.lists import grouped
 from onebaton.model.image import Image
 from onebaton.model.node import Node, NodeState
 from onebaton.model.world import World
-from onebaton.parallel import on_each
+from onebaton.util.lists import grouped
 
 
 @dataclass

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from functools import partial
 
+from onebaton.concurrency.parallel import in_background
 from onebaton.context import Confirm, Context
 from onebaton.errors import RefusedError
 from onebaton.hypervisors.record import Records
@@ -11,7 +12,6 @@ from onebaton.model.finding import Finding
 from onebaton.model.world import World
 from onebaton.node.database.mariadb import ClientEndedError, SqlError
 from onebaton.operations.record import RecoveryRecord
-from onebaton.parallel import in_background
 from onebaton.review.use import RollbackGuard
 from onebaton.rollback import losses, refusals
 from onebaton.rollback.keep_writes import KeepWrites

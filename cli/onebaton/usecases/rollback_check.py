@@ -8,7 +8,6 @@ from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError, Status
 from onebaton.hypervisors.step import as_transitions
 from onebaton.hypervisors.waves import plan_after
-from onebaton.lists import name_some
 from onebaton.model.cutover import CutoverRecord, CutoverState
 from onebaton.model.facts import Unknown
 from onebaton.model.finding import BlockedError, Finding, Verdict
@@ -20,6 +19,7 @@ from onebaton.usecases import old_servers
 from onebaton.usecases.forecast import read_rollback_durations
 from onebaton.usecases.host_run import observe_hosts
 from onebaton.usecases.observation import observe
+from onebaton.util.lists import name_some
 from onebaton.views import ObstacleRow, RollbackView
 
 #: How often ``status --watch`` searches the database.

@@ -8,6 +8,7 @@ import contextlib
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
+from onebaton.concurrency.parallel import on_each
 from onebaton.context import Context
 from onebaton.cutover.finalize import Finalize
 from onebaton.cutover.rehearse import REPORTS
@@ -15,7 +16,6 @@ from onebaton.definition.records import OVERLAYS
 from onebaton.errors import OnebatonError
 from onebaton.image import catalogue
 from onebaton.model.node import Node, NodeState, SshTarget
-from onebaton.parallel import on_each
 from onebaton.rollout.events import Event, Observed, StepBegun
 from onebaton.rollout.steps.provision import Provision
 from onebaton.rollout.steps.retire import Swap

@@ -12,12 +12,12 @@ from onebaton.context import Context
 from onebaton.cutover.rehearse import newest_rehearsal
 from onebaton.errors import ConfigError, RefusedError
 from onebaton.image.inputs import list_inputs
-from onebaton.lists import list_changes
 from onebaton.model.cutover import CutoverState
 from onebaton.model.image import UNKNOWN_SCHEMA, Image, short_name
 from onebaton.model.world import World
 from onebaton.rollout.situation import CutoverOptions, DesiredState
 from onebaton.usecases.revision import Revisions
+from onebaton.util.lists import list_changes
 
 DAY_S = 86400.0
 

@@ -9,13 +9,13 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
 
+from onebaton.concurrency.parallel import call_each
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError, ZoneRefusal
 from onebaton.model.cutover import CutoverRecord, CutoverState
 from onebaton.model.facts import FrontEndFacts, Unknown
 from onebaton.model.node import Node, NodeState, SshTarget, machine_of, node_at
 from onebaton.model.world import Health, Member, World
 from onebaton.model.zone import OnedSettings, RaftState, RaftStatus, Server, Zone, majority
-from onebaton.parallel import call_each
 from onebaton.ports import Clock, FrontEnds, Platform, ZoneApi
 from onebaton.zone.api import AUTHENTICATION
 

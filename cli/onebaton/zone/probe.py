@@ -17,10 +17,10 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 
+from onebaton.concurrency.parallel import within
 from onebaton.errors import OnebatonError, ZoneRefusal
-from onebaton.lists import grouped
-from onebaton.parallel import within
 from onebaton.ports import Clock, ZoneApi
+from onebaton.util.lists import grouped
 from onebaton.views import GapRow
 from onebaton.zone.api import NO_EXISTS
 from onebaton.zone.gaps import MIN_LISTED_GAP_S, Kind, Ledger, gap_of

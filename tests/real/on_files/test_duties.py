@@ -19,9 +19,9 @@ from tests.real.on_files.users import SHARED_DATA
 from tests.real.on_files.using import adopt_as_hosts, change_leader, working
 from tests.real.packages import LATEST
 
-from onebaton.lists import grouped
 from onebaton.model.losses import find_offers
 from onebaton.node.access.reachability import FILTERED, OPEN, knock
+from onebaton.util.lists import grouped
 
 pytestmark = pytest.mark.timeout(3600)
 

@@ -26,7 +26,7 @@ from onebaton.adoption.firewall.ruleset import Packet, Ruleset, parse_network
 from onebaton.adoption.item import Item
 from onebaton.adoption.scan import Scan
 from onebaton.config.firewall import FIREWALL_ITEM, LAST_PORT, Allowance
-from onebaton.lists import name_some
+from onebaton.util.lists import name_some
 
 #: Limits on the combinations of sources and ports, and on the entries of a draft.
 MAX_CASES, MAX_ENTRIES = 20_000, 200

@@ -3,10 +3,10 @@
 from collections.abc import Callable, Sequence
 from typing import TypeVar
 
+from onebaton.concurrency.parallel import on_each
 from onebaton.errors import OnebatonError, StepFailedError
 from onebaton.model.facts import Unknown
 from onebaton.model.node import SshTarget
-from onebaton.parallel import on_each
 
 T = TypeVar("T")
 

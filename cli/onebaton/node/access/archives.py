@@ -3,10 +3,10 @@
 import os
 from functools import partial
 
+from onebaton.concurrency.parallel import in_background
 from onebaton.errors import StepFailedError
 from onebaton.model.node import SshTarget
 from onebaton.node.access.ssh import Ssh
-from onebaton.parallel import in_background
 from onebaton.process import Pipe
 
 LIMIT_BYTES = 64 * 1024 * 1024

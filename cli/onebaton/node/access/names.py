@@ -10,11 +10,11 @@ from ipaddress import ip_address
 from pathlib import Path
 
 from onebaton import shell
+from onebaton.concurrency.parallel import within
 from onebaton.config.schema import SshConfig
 from onebaton.errors import OnebatonError
 from onebaton.model.node import SshTarget
 from onebaton.node.access.ssh import Ssh
-from onebaton.parallel import within
 from onebaton.ports import Store
 from onebaton.state.store import Note
 

@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from functools import partial
 
 from onebaton import shell
+from onebaton.concurrency.parallel import on_all, on_each
 from onebaton.config.inventory import is_accepted
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError
-from onebaton.lists import name_some
 from onebaton.model.losses import offer_losses
 from onebaton.model.node import SshTarget
 from onebaton.node.access.answers import parse_or_raise
@@ -20,7 +20,7 @@ from onebaton.node.access.ssh import Ssh
 from onebaton.node.adapter import NodeAdapter
 from onebaton.node.config import carried, configuration, inherited, oned_conf
 from onebaton.node.config.configuration import BASIS, File, Files, pack_files, read_files
-from onebaton.parallel import on_all, on_each
+from onebaton.util.lists import name_some
 
 #: On a server: a directory for each set of saved files.
 SAVED = "var/lib/onebaton/edits"

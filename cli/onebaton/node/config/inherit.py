@@ -4,6 +4,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, replace
 
 from onebaton import shell
+from onebaton.concurrency.parallel import on_all
 from onebaton.config.inventory import is_accepted
 from onebaton.errors import ConfigError, RefusedError, StepFailedError
 from onebaton.model.facts import ConfigChange
@@ -19,7 +20,6 @@ from onebaton.node.config.edits import NodeEdits, has_edits_of
 from onebaton.node.config.overlay.merge import Merge
 from onebaton.node.config.overlay.model import Applied, Overlay
 from onebaton.node.config.overlay.trial import OverlayTrial
-from onebaton.parallel import on_all
 
 ONECFG_TIMEOUT_S = 300.0
 

@@ -4,13 +4,13 @@ from collections.abc import Sequence
 from functools import partial
 
 from onebaton import shell
+from onebaton.concurrency.parallel import on_all
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
 from onebaton.node.access.archives import read_archive
 from onebaton.node.access.ssh import Ssh
 from onebaton.node.adapter import NodeAdapter
-from onebaton.parallel import on_all
 
 SECRETS_TIMEOUT_S = 60.0
 

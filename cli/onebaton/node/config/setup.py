@@ -8,6 +8,7 @@ from pathlib import PurePosixPath
 from secrets import token_hex
 
 from onebaton import shell
+from onebaton.concurrency.parallel import on_all
 from onebaton.model.facts import HOOKS
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
@@ -21,7 +22,6 @@ from onebaton.node.config.firewall import apply_firewall
 from onebaton.node.config.inherit import NodeChanges
 from onebaton.node.config.simulation import install_simulator, with_simulated_drivers
 from onebaton.node.database.mariadb import NodeDatabase, literal
-from onebaton.parallel import on_all
 
 
 @dataclass(frozen=True)

@@ -8,8 +8,8 @@ from functools import partial
 from pathlib import PurePosixPath
 
 from onebaton import shell
+from onebaton.concurrency.parallel import on_all, repeating
 from onebaton.errors import OnebatonError, StepFailedError
-from onebaton.lists import grouped
 from onebaton.model.cutover import Batch, OnedbRun
 from onebaton.model.facts import LogPosition, PremigrationStage
 from onebaton.model.node import SshTarget
@@ -20,9 +20,9 @@ from onebaton.node.database.mariadb import Names, Session, standby_names
 from onebaton.node.raft import raft_log, row_sync
 from onebaton.node.seeding.seed import dump_script
 from onebaton.node.seeding.seed_pipes import SeedByPipes
-from onebaton.parallel import on_all, repeating
-from onebaton.plural import plural
 from onebaton.ports import Reporter
+from onebaton.util.lists import grouped
+from onebaton.util.plural import plural
 
 #: The file on a node that holds its ``PremigrationStage``.
 STAGE_FILE = "/var/lib/onebaton/ahead"

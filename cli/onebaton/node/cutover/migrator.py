@@ -11,12 +11,12 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
 
+from onebaton.concurrency.parallel import Running, has_ended, in_background
 from onebaton.errors import DeadlineError, StepFailedError
 from onebaton.model.cutover import OnedbRun
 from onebaton.model.node import SshTarget
 from onebaton.node.cutover.new_nodes import RESUME, NewNodes
 from onebaton.node.database.mariadb import Session
-from onebaton.parallel import Running, has_ended, in_background
 
 POLL_S = 0.05
 _BLOCKED_SQL = """SELECT id FROM information_schema.processlist

@@ -16,12 +16,12 @@ from typing import NamedTuple
 
 from onebaton import shell
 from onebaton.errors import StepFailedError
-from onebaton.lists import grouped
 from onebaton.model.cutover import ONEDB_TIMEOUT_S
 from onebaton.model.node import SshTarget
 from onebaton.node.cutover import onedb_output
 from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S, SHOWN_LINES, NewNodes
 from onebaton.node.database.mariadb import derive_name
+from onebaton.util.lists import grouped
 
 #: One finds, the next confirms and repairs, the third verifies. The others are for changed rows.
 ROUNDS = 5

@@ -6,11 +6,11 @@ from dataclasses import dataclass
 
 from onebaton import shell
 from onebaton.errors import OnebatonError
-from onebaton.lists import group_rows, grouped
 from onebaton.model.node import SshTarget
 from onebaton.node.access.answers import parse_or_raise
 from onebaton.node.access.ssh import Ssh
 from onebaton.node.drivers.hypervisors import ANSWER_TIMEOUT_S, ANSWERS_TIMEOUT_S
+from onebaton.util.lists import group_rows, grouped
 
 #: Ids that are skipped if the last ones are unknown. OpenNebula has forgotten the newer objects,
 #: but they still exist, and their disks and bridges are named after their ids.

@@ -4,13 +4,13 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 
 from onebaton import shell
-from onebaton.lists import name_some
+from onebaton.concurrency.parallel import on_all
 from onebaton.model.node import SshTarget
 from onebaton.model.references import Reference
 from onebaton.node.access.answers import parse_or_raise
 from onebaton.node.access.ssh import Ssh
 from onebaton.node.config.configuration import MOVED_SETTINGS
-from onebaton.parallel import on_all
+from onebaton.util.lists import name_some
 
 #: All VMs that have not ended are read, perhaps from a cold disk.
 TIMEOUT_S = 1800.0

@@ -29,7 +29,7 @@ from onebaton.node.database.mariadb import (
     sql,
     whole_timeout_s,
 )
-from onebaton.plural import plural
+from onebaton.util.plural import plural
 
 #: ``oned`` writes "no index" as the largest 64-bit number; a row with this index is no record.
 NO_INDEX = 18446744073709551615

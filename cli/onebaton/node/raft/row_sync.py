@@ -13,11 +13,11 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
+from onebaton.concurrency.parallel import in_background
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.node.database.mariadb import Client, Session, identifiers
 from onebaton.node.database.tables import Table, read_tables
 from onebaton.node.raft.raft_log import LOCAL_TABLES, NO_INDEX, OWN_ATTRIBUTE
-from onebaton.parallel import in_background
 
 #: Rows in one transfer.
 CHUNK_ROWS = 200

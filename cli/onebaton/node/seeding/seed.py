@@ -11,13 +11,13 @@ from functools import partial
 from typing import Literal, Protocol
 
 from onebaton import shell
+from onebaton.concurrency.parallel import on_all
 from onebaton.errors import DeadlineError, OnebatonError, StepFailedError
 from onebaton.model.node import SshTarget
 from onebaton.node.access.script_errors import read_error
 from onebaton.node.access.ssh import Ssh
 from onebaton.node.database.mariadb import redact
 from onebaton.node.raft.raft_log import CLEAR_MARKS_SQL, POSITION_SQL
-from onebaton.parallel import on_all
 from onebaton.process import Pipe, ProgramError
 
 PROGRESS_S = 0.5

@@ -17,12 +17,12 @@ from functools import partial
 from secrets import token_hex
 from typing import TYPE_CHECKING, Literal
 
+from onebaton.concurrency.parallel import map_limited
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
 from onebaton.node.access.ssh import Ssh
 from onebaton.node.seeding import seed
-from onebaton.parallel import map_limited
 from onebaton.ports import Reporter
 from onebaton.process import Pipe
 

@@ -4,6 +4,8 @@ import threading
 from collections.abc import Callable, Mapping, Sequence
 
 from onebaton import shell
+from onebaton.concurrency.parallel import on_each
+from onebaton.concurrency.waiting import Pending, wait_for
 from onebaton.errors import DeadlineError, OnebatonError, StepFailedError, UnavailableError
 from onebaton.model.facts import WaitingState
 from onebaton.model.node import SshTarget
@@ -15,8 +17,6 @@ from onebaton.node.database.mariadb import sql
 from onebaton.node.raft import raft_log
 from onebaton.node.service.oned_log import hide_secrets
 from onebaton.node.service.start_failure import explain_start
-from onebaton.parallel import on_each
-from onebaton.waiting import Pending, wait_for
 
 #: On an overloaded machine ``oned`` aborts its start if a driver loads too slowly.
 START_ATTEMPTS = 3

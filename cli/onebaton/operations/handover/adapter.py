@@ -7,7 +7,6 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 
 from onebaton import shell
-from onebaton.lists import grouped
 from onebaton.model.node import SshTarget
 from onebaton.model.world import Member
 from onebaton.node.access.answers import parse_or_raise
@@ -17,6 +16,7 @@ from onebaton.operations.handover.model import Examination, Parcel, Spool, Stamp
 from onebaton.operations.handover.ports import Drivers
 from onebaton.operations.handover.protocol import parse_results
 from onebaton.operations.survey import TIMEOUT_S, read_history, term_of
+from onebaton.util.lists import grouped
 from onebaton.zone.api import image_state, lcm_state_name, vm_state_name
 
 _PROGRAMS = ("spooler.rb", "driver.rb", "control_groups.rb", "relay.rb", "processes.rb")

@@ -5,9 +5,9 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from secrets import token_hex
 
+from onebaton.concurrency.parallel import on_each
 from onebaton.config.inventory import is_accepted
 from onebaton.errors import DeadlineError, InterruptedRunError, OnebatonError, RefusedError
-from onebaton.lists import name_some
 from onebaton.localfiles.mover import Mover
 from onebaton.model.losses import offer_losses
 from onebaton.model.node import Node, NodeState, SshTarget
@@ -17,9 +17,9 @@ from onebaton.operations.handover.model import KeptDrivers, Spool
 from onebaton.operations.handover.ports import Drivers
 from onebaton.operations.model import Operation, VmOperation
 from onebaton.operations.ports import Operations
-from onebaton.parallel import on_each
 from onebaton.ports import Clock, Reporter
 from onebaton.state.store import Note
+from onebaton.util.lists import name_some
 from onebaton.views import OperationRow
 
 #: How long a command waits for them.

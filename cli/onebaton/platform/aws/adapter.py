@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network
 from typing import TYPE_CHECKING, Protocol
 
+from onebaton.concurrency.waiting import Pending, wait_for
 from onebaton.config import schema
 from onebaton.config.aws import INTERFACE_NAME, AwsConfig
 from onebaton.errors import (
@@ -54,7 +55,6 @@ from onebaton.platform.vm.seed_disk import FirstBoot
 from onebaton.process import Completed
 from onebaton.shell import script
 from onebaton.state import aws_session
-from onebaton.waiting import Pending, wait_for
 
 if TYPE_CHECKING:
     from mypy_boto3_ec2.client import EC2Client

@@ -10,9 +10,9 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, TypeVar
 
+from onebaton.concurrency.waiting import Pending, wait_for
 from onebaton.ports import Clock, Reporter
 from onebaton.state.aws_session import Service, catch_codes, ignore_missing
-from onebaton.waiting import Pending, wait_for
 
 if TYPE_CHECKING:
     from mypy_boto3_ec2.client import EC2Client

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING
 
+from onebaton.concurrency.waiting import Pending
 from onebaton.config.aws import AwsConfig
 from onebaton.errors import ConfigError, OnebatonError, RefusedError, StepFailedError
 from onebaton.image.recipe import Recipe
@@ -21,7 +22,6 @@ from onebaton.platform.aws.routes import needs_public_address
 from onebaton.ports import Clock, Reporter
 from onebaton.state import aws_session
 from onebaton.templates import hcl
-from onebaton.waiting import Pending
 
 if TYPE_CHECKING:
     from mypy_boto3_ec2.client import EC2Client

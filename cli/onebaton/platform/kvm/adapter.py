@@ -13,13 +13,13 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 
 from onebaton import process
+from onebaton.concurrency.parallel import call_each
 from onebaton.config import schema
 from onebaton.config.kvm import KvmConfig, KvmShare, host_name
 from onebaton.errors import OnebatonError, UnavailableError
 from onebaton.model.finding import Finding
 from onebaton.model.hosts import Placement, Requirement
 from onebaton.model.node import Node, NodeSpec, NodeState
-from onebaton.parallel import call_each
 from onebaton.platform.kvm.libvirt import LABELS, HostFacts, Libvirt
 from onebaton.platform.kvm.preflight import Preflight
 from onebaton.platform.module import ModulePlatform, Seen

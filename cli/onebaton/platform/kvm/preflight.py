@@ -9,7 +9,7 @@ from onebaton.model.finding import Finding
 from onebaton.model.hosts import Requirement
 from onebaton.platform.kvm.libvirt import HostFacts, Pool
 from onebaton.platform.placement import LEAST_DISK_GIB, check_memory
-from onebaton.plural import plural
+from onebaton.util.plural import plural
 
 #: Types of pools whose volumes are files in a directory.
 FILE_POOLS = ("dir", "fs", "netfs")

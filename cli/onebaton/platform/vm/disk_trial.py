@@ -18,12 +18,12 @@ from pathlib import Path
 from typing import Any, Self
 
 from onebaton import process, shell
+from onebaton.concurrency.waiting import Pending, wait_for
 from onebaton.errors import StepFailedError, UnavailableError
 from onebaton.platform.vm import seed_disk
 from onebaton.platform.vm.seed_disk import FirstBoot, Link
 from onebaton.ports import Clock, Reporter
 from onebaton.templates import part
-from onebaton.waiting import Pending, wait_for
 
 #: QEMU ends after this time, even if onebaton was killed.
 LIFETIME_S = 3600

@@ -5,12 +5,11 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from functools import partial
 
-from onebaton.lists import group_rows
+from onebaton.concurrency.parallel import on_all, on_each
 from onebaton.model.cutover import ONEDB_TIMEOUT_S, CutoverRecord
 from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
 from onebaton.node.drivers.stale_database import find_misplaced_vms
-from onebaton.parallel import on_all, on_each
 from onebaton.rollback.databases.comparison import SshComparison
 from onebaton.rollback.databases.conversion import SshConversion
 from onebaton.rollback.databases.converter import Converter
@@ -21,6 +20,7 @@ from onebaton.rollback.downgrade.obstacles import DRIVER_DIRECTORIES, Obstacles
 from onebaton.rollback.model import Sides
 from onebaton.rollback.ports import Comparison, Conversion, Reversal
 from onebaton.rollback.refusals import refuse_obstacles, unknown_releases
+from onebaton.util.lists import group_rows
 
 #: For a search for features, which ``status`` waits for.
 SEARCH_TIMEOUT_S = 120.0

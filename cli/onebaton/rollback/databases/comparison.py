@@ -6,7 +6,6 @@ from contextlib import ExitStack
 from functools import cached_property
 
 from onebaton.errors import OnebatonError, StepFailedError
-from onebaton.lists import grouped
 from onebaton.model.federation import SHARED_TABLES
 from onebaton.model.node import SshTarget
 from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S
@@ -29,6 +28,7 @@ from onebaton.rollback.downgrade.chain import Chain
 from onebaton.rollback.model import Difference, Sides
 from onebaton.rollback.protections import Usage
 from onebaton.rollback.rows import Pair, Row
+from onebaton.util.lists import grouped
 from onebaton.zone.api import DOCUMENT_TYPE
 
 _COUNTERS = "SELECT tablename, last_oid FROM pool_control"

@@ -5,14 +5,12 @@ from contextlib import ExitStack
 from functools import cache, cached_property, partial
 
 from onebaton import shell
-from onebaton.lists import name_some
+from onebaton.concurrency.parallel import in_background, on_all
 from onebaton.model.cutover import ONEDB_TIMEOUT_S, SETTINGS
 from onebaton.model.node import SshTarget
 from onebaton.node.access.archives import read_archive
 from onebaton.node.database.mariadb import identifiers, sql
 from onebaton.node.database.tables import Table
-from onebaton.parallel import in_background, on_all
-from onebaton.plural import plural
 from onebaton.rollback.databases.converter import Converter
 from onebaton.rollback.databases.machines import Machines
 from onebaton.rollback.databases.old_databases import OldDatabases
@@ -22,6 +20,8 @@ from onebaton.rollback.downgrade.obstacles import Obstacles
 from onebaton.rollback.model import Sides
 from onebaton.rollback.refusals import refuse_obstacles
 from onebaton.rollback.rows import Row
+from onebaton.util.lists import name_some
+from onebaton.util.plural import plural
 from onebaton.views import DetailNote
 
 

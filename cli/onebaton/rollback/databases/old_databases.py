@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import cached_property
 
+from onebaton.concurrency.parallel import on_all
 from onebaton.errors import StepFailedError
 from onebaton.model.cutover import ONEDB_TIMEOUT_S
 from onebaton.model.node import SshTarget
@@ -19,7 +20,6 @@ from onebaton.node.database.mariadb import Session, identifiers, literal
 from onebaton.node.database.tables import Column, Table
 from onebaton.node.raft import raft_log
 from onebaton.node.raft.row_sync import SqliteReader, compute_digest, open_reader
-from onebaton.parallel import on_all
 from onebaton.rollback.databases.reading import narrow
 from onebaton.rollback.rows import Row
 

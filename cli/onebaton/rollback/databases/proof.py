@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from xmlrpc.client import dumps
 
 from onebaton import shell
-from onebaton.lists import name_some
+from onebaton.concurrency.parallel import on_each
 from onebaton.model.cutover import ONEDB_TIMEOUT_S, OnedbRun
 from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
@@ -18,13 +18,13 @@ from onebaton.node.cutover import onedb_output
 from onebaton.node.cutover.new_nodes import SHOWN_LINES, read_onedb
 from onebaton.node.cutover.trial_copy import POOLS, Migrations
 from onebaton.node.raft.row_sync import MariaDbReader, in_chunks
-from onebaton.parallel import on_each
-from onebaton.plural import plural
 from onebaton.rollback.databases.machines import Machines
 from onebaton.rollback.databases.reading import Snapshot, find_differing, read_pairs
 from onebaton.rollback.downgrade.chain import Chain
 from onebaton.rollback.model import Sides
 from onebaton.rollback.rows import Pair, Row
+from onebaton.util.lists import name_some
+from onebaton.util.plural import plural
 
 #: How often ``fsck`` runs while it finds something: a snapshot may fall into an operation.
 FSCK_ROUNDS = 3

@@ -5,6 +5,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from functools import partial
 
+from onebaton.concurrency.parallel import in_background
 from onebaton.model.cutover import ONEDB_TIMEOUT_S
 from onebaton.model.node import SshTarget
 from onebaton.node.cutover.databases import read_records_after
@@ -13,7 +14,6 @@ from onebaton.node.database.mariadb import Session, literal
 from onebaton.node.database.tables import Table, Tables, read_tables
 from onebaton.node.raft import raft_log
 from onebaton.node.raft.row_sync import MariaDbReader, in_chunks
-from onebaton.parallel import in_background
 from onebaton.rollback.databases.written import Scope, add_written, key_of
 from onebaton.rollback.rows import Pair, Row
 

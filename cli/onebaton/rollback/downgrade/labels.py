@@ -8,9 +8,9 @@ import json
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from onebaton.lists import grouped
 from onebaton.rollback.downgrade.step import NewDatabase, Subject
 from onebaton.rollback.rows import Ref, Row, put
+from onebaton.util.lists import grouped
 
 #: The table of each kind of object, by FireEdge's name for it without punctuation.
 TABLES = {

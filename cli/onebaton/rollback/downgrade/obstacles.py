@@ -3,11 +3,11 @@
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
-from onebaton.lists import grouped
 from onebaton.model.finding import Finding
 from onebaton.rollback.downgrade.chain import Chain
 from onebaton.rollback.downgrade.step import Feature, NewDatabase, Setting
 from onebaton.rollback.rows import Row, select
+from onebaton.util.lists import grouped
 from onebaton.zone.api import DONE
 
 #: Where the objects of each table name a driver, and its directory below ``remotes/``.

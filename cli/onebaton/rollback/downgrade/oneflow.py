@@ -8,9 +8,9 @@ import json
 import re
 from typing import Any
 
-from onebaton.lists import grouped
 from onebaton.rollback.downgrade.step import NewDatabase, Subject
 from onebaton.rollback.rows import Row, put
+from onebaton.util.lists import grouped
 
 TYPES = ("100", "101")
 Json = dict[str, Any]

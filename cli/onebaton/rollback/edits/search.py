@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from onebaton import shell
+from onebaton.concurrency.parallel import on_each
 from onebaton.errors import OnebatonError
 from onebaton.model.finding import Finding, Verdict
 from onebaton.model.node import SshTarget
@@ -14,7 +15,6 @@ from onebaton.node.config.carried import read_paths
 from onebaton.node.config.configuration import BASIS, Files, read_edited, read_files
 from onebaton.node.config.inherit import NodeChanges
 from onebaton.node.config.inherited import RECORD
-from onebaton.parallel import on_each
 from onebaton.rollback.edits.compare import HOSTS, Edit, is_lacking, list_edits
 
 #: The changes in these are found by their digests.

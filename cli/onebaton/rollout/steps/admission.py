@@ -7,6 +7,7 @@ to a zone that has one already.
 
 from collections.abc import Sequence
 
+from onebaton.concurrency.waiting import Pending
 from onebaton.errors import StepFailedError, UnavailableError
 from onebaton.model.facts import WaitingState
 from onebaton.model.node import SshTarget
@@ -14,7 +15,6 @@ from onebaton.model.world import Member
 from onebaton.model.zone import RaftState, Server
 from onebaton.rollout.steps.proof import require_reached_now
 from onebaton.rollout.steps.step import StepContext, require_leads
-from onebaton.waiting import Pending
 
 #: The term in which a new server waits. No leader has a lower one.
 FIRST_TERM = 1

@@ -3,12 +3,13 @@
 from dataclasses import dataclass, replace
 from functools import partial
 
+from onebaton.concurrency.parallel import on_all
+from onebaton.concurrency.waiting import Pending
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError, UnavailableError
 from onebaton.localfiles.mover import list_holders
 from onebaton.model.node import SshTarget
 from onebaton.model.world import Health, Member, World
 from onebaton.model.zone import Quorum, RaftState, Server
-from onebaton.parallel import on_all
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.files import FileHandOver
 from onebaton.rollout.steps.proof import (
@@ -28,7 +29,6 @@ from onebaton.rollout.steps.step import (
     require_leads,
     stopped_member,
 )
-from onebaton.waiting import Pending
 
 #: How long the old leader accepts no new requests before it is killed. In that time all earlier
 #: ones reach every follower (12 to 18 ms a record), so that none is ahead of the chosen server.

@@ -12,12 +12,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 
+from onebaton.concurrency.parallel import on_all, on_each
 from onebaton.errors import RefusedError, StepFailedError, UnavailableError
 from onebaton.model.facts import FrontEndFacts, WaitingState
 from onebaton.model.node import NodeSpec, SshTarget
 from onebaton.model.world import Health, Member, World
 from onebaton.model.zone import Quorum, Server, grpc_endpoint
-from onebaton.parallel import on_all, on_each
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.admission import (
     is_waiting_as,

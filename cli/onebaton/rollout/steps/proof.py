@@ -7,6 +7,8 @@ import uuid
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
 
+from onebaton.concurrency.parallel import on_all
+from onebaton.concurrency.waiting import Pending
 from onebaton.errors import (
     DeadlineError,
     RefusedError,
@@ -18,10 +20,8 @@ from onebaton.model.facts import FrontEndFacts, LogPosition, differing_tables
 from onebaton.model.node import SshTarget
 from onebaton.model.world import Health, Member, World
 from onebaton.model.zone import GRPC_PORT, RaftState, Server
-from onebaton.parallel import on_all
-from onebaton.plural import plural
 from onebaton.rollout.steps.step import StepContext, require_leads
-from onebaton.waiting import Pending
+from onebaton.util.plural import plural
 from onebaton.zone.probe import CHECK_PREFIX
 
 #: How often a comparison with a stopped copy is repeated while the source has records pending.

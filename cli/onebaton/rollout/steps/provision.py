@@ -3,12 +3,13 @@
 from dataclasses import dataclass, field, replace
 from functools import partial
 
+from onebaton.concurrency.parallel import on_all
+from onebaton.concurrency.waiting import Pending
 from onebaton.errors import RefusedError
 from onebaton.model.facts import FrontEndFacts
 from onebaton.model.image import short_name
 from onebaton.model.node import NodeSpec, NodeState
 from onebaton.model.world import World
-from onebaton.parallel import on_all
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.proof import require_good_source, require_same_secrets
 from onebaton.rollout.steps.step import (
@@ -21,7 +22,6 @@ from onebaton.rollout.steps.step import (
     with_new_nodes,
     without_nodes,
 )
-from onebaton.waiting import Pending
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass, replace
 
+from onebaton.concurrency.waiting import Pending
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError
 from onebaton.localfiles.mover import list_holders
 from onebaton.model.image import short_name
@@ -25,7 +26,6 @@ from onebaton.rollout.steps.step import (
     with_new_nodes,
     without_nodes,
 )
-from onebaton.waiting import Pending
 
 
 @dataclass(frozen=True, slots=True)

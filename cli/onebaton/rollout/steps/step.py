@@ -12,6 +12,7 @@ from collections.abc import Callable, Container, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import ClassVar, NamedTuple
 
+from onebaton.concurrency.waiting import Pending, T, wait_for
 from onebaton.config.schema import Gates, OnedConfig, Stage, Timeouts
 from onebaton.errors import RefusedError, UnavailableError, ZoneRefusal
 from onebaton.federation.role import Role
@@ -40,7 +41,6 @@ from onebaton.rollout.situation import Situation, seeding_s
 from onebaton.rollout.steps.quiet import OperationGuard
 from onebaton.state.store import Note
 from onebaton.views import PartRow
-from onebaton.waiting import Pending, T, wait_for
 
 AGAIN = "Run the same command again to plan from the current state."
 #: How often a step, or its verification, is repeated after a connection has failed.
@@ -149,7 +149,7 @@ class StepContext:
         interval_s: float = 0.5,
         through_refusals: bool = False,
     ) -> T:
-        """As :func:`onebaton.waiting.wait_for`; a server that does not answer is retried.
+        """As :func:`onebaton.concurrency.waiting.wait_for`; a server that does not answer is retried.
 
         :param through_refusals: also retry if a server refuses, as all do during an election.
             Otherwise a refusal, e.g. of a wrong password, ends the wait.

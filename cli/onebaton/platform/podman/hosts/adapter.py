@@ -5,15 +5,14 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
+from onebaton.concurrency.parallel import call_each
 from onebaton.config.schema import UplinkConfig
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError
-from onebaton.lists import grouped
 from onebaton.model.hosts import Placement
 from onebaton.model.image import Image
 from onebaton.model.node import NodeSpec, NodeState
 from onebaton.node.access.answers import parse_or_raise
 from onebaton.node.access.ssh import Ssh
-from onebaton.parallel import call_each
 from onebaton.platform.nodes import HOST_KEY, Difference, Inventory, require_addresses
 from onebaton.platform.placement import check_vip_interfaces, choose_hosts, require_placeable
 from onebaton.platform.podman.adapter import APPLY_TIMEOUT_S, PodmanPlatform
@@ -31,6 +30,7 @@ from onebaton.platform.podman.inventory import (
 )
 from onebaton.process import Completed
 from onebaton.templates import part
+from onebaton.util.lists import grouped
 
 
 @dataclass(kw_only=True, eq=False)

@@ -5,19 +5,19 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
+from onebaton.concurrency.parallel import call_each
 from onebaton.config.podman import PodmanConfig
 from onebaton.config.schema import NetworkConfig, UplinkConfig
 from onebaton.errors import OnebatonError
-from onebaton.lists import grouped
 from onebaton.model.finding import Finding
 from onebaton.model.hosts import Requirement
 from onebaton.model.node import NodeSpec
 from onebaton.node.access.ssh import Ssh
-from onebaton.parallel import call_each
 from onebaton.platform.podman.hosts.machine import HostedMachine
 from onebaton.platform.podman.hosts.preflight import PACKAGES_MISSING, Preflight
 from onebaton.platform.podman.hosts.probe import probe_address
 from onebaton.platform.podman.hosts.survey import HostFacts, survey_host
+from onebaton.util.lists import grouped
 
 
 @dataclass(frozen=True)

@@ -10,12 +10,12 @@ from functools import partial
 from pathlib import Path
 
 from onebaton import process, shell
+from onebaton.concurrency.parallel import has_ended, in_background, on_all, on_each
 from onebaton.errors import OnebatonError
 from onebaton.model.image import short_name
 from onebaton.model.node import SshTarget
 from onebaton.node.access.script_errors import explain_failure
 from onebaton.node.access.ssh import Ssh
-from onebaton.parallel import has_ended, in_background, on_all, on_each
 from onebaton.platform.podman.hosts.layers import Delta
 from onebaton.platform.podman.hosts.survey import target_of
 from onebaton.platform.podman.images import IMPORT_TIMEOUT_S, Podman

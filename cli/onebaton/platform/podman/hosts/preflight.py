@@ -11,7 +11,7 @@ from onebaton.model.finding import Finding
 from onebaton.model.hosts import Requirement
 from onebaton.platform.placement import LEAST_DISK_GIB, check_memory
 from onebaton.platform.podman.hosts.survey import Device, Directory, HostFacts
-from onebaton.plural import plural
+from onebaton.util.plural import plural
 
 OLDEST_PODMAN, NEWEST_MAJOR = (3, 4), 5
 #: ``podman load`` keeps the image's archive in /var/tmp.

@@ -7,13 +7,13 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from ipaddress import IPv4Network
 
+from onebaton.concurrency.parallel import has_ended, in_background
 from onebaton.config.schema import UplinkConfig
 from onebaton.errors import RefusedError
 from onebaton.model.finding import Finding
 from onebaton.model.hosts import Requirement
 from onebaton.node.access.reachability import REFUSED, find_reachable, is_own_address, knock
 from onebaton.node.access.ssh import SHORT_TIMEOUT_S, Ssh
-from onebaton.parallel import has_ended, in_background
 from onebaton.platform.podman.hosts.machine import HostedMachine
 from onebaton.platform.podman.hosts.survey import target_of
 
