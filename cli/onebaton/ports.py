@@ -47,7 +47,7 @@ class Reporter(Protocol):
     def detail(self, text: str) -> None:
         """A note that only ``--verbose`` shows."""
 
-    def progress(self, text: str) -> None:
+    def progress(self, text: str, waited_s: float | None = None) -> None:
         """Show what the run is waiting for; the next call replaces this line."""
 
     def warn(self, text: str) -> None: ...

@@ -17,9 +17,9 @@ class ListReporter:
     def detail(self, text: str) -> None:
         self.details.append(text)
 
-    def progress(self, text: str) -> None:
+    def progress(self, text: str, waited_s: float | None = None) -> None:
         """What is waited for."""
-        self.waits.append(text)
+        self.waits.append(text if waited_s is None else f"{text} ({waited_s:.0f} s)")
 
     def warn(self, text: str) -> None:
         """A line that must be seen."""

@@ -39,6 +39,6 @@ def wait_for(
                 details=[f"last seen: {result.reason}"],
                 resolution=resolution,
             )
-        reporter.progress(f"waiting for {what}: {result.reason} ({waited:.0f} s)")
+        reporter.progress(f"waiting for {what}: {result.reason}", waited)
         clock.sleep(interval_s)
     return result

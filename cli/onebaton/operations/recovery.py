@@ -117,7 +117,7 @@ class Recovery:
                 if decision.key not in keys:
                     self._follow_up(decision)
             if waits := [*filter(None, map_limited(self._handle, stranded, at_once=AT_ONCE))]:
-                ctx.reporter.progress(f"recovering {name_some(waits, 2)} ({self._waited_s:.0f} s)")
+                ctx.reporter.progress(f"recovering {name_some(waits, 2)}", self._waited_s)
             ctx.clock.sleep(POLL_S if waits else POLL_S / 10)
 
     def _without_kept(self, found: Sequence[Operation]) -> list[Operation]:

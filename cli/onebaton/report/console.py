@@ -8,7 +8,6 @@ from __future__ import annotations
 import contextlib
 import json
 import os
-import re
 import sys
 import threading
 import time
@@ -30,6 +29,10 @@ from onebaton.report.wrapping import wrap
 PROGRESS_INTERVAL_S = 60.0
 #: A log gets a line after this many seconds of silence: pipelines end jobs that print nothing.
 SILENCE_S = 60.0
+
+
+def _with_duration(text: str, waited_s: float | None) -> str:
+    return text if waited_s is None else f"{text} ({waited_s:.0f} s)"
 
 
 class PlainReporter:
@@ -58,11 +61,12 @@ class PlainReporter:
         with self._lock:
             self._write(f"warning: {text}")
 
-    def progress(self, text: str) -> None:
+    def progress(self, text: str, waited_s: float | None = None) -> None:
         with self._lock:
             now = time.monotonic()
-            if text != self._doing:
-                self._doing, self._doing_since = text, now
+            if text != self._doing or waited_s is not None:
+                self._doing, self._doing_since = text, now - (waited_s or 0.0)
+            text = _with_duration(text, waited_s)
             if not text or text == self._shown or now - self._shown_at < self._interval_s:
                 return
             self._shown, self._shown_at = text, now
@@ -76,10 +80,7 @@ class PlainReporter:
             now = time.monotonic()
             if self._doing and now - self._written_at >= SILENCE_S:
                 self._shown_at = now
-                # A wait names its own duration, up to its last poll.
-                timed = re.fullmatch(r"(.*) \((\d+) s\)", self._doing)
-                text, earlier_s = (timed[1], int(timed[2])) if timed else (self._doing, 0)
-                self._write(f"{text} (for {earlier_s + now - self._doing_since:.0f} s)")
+                self._write(f"{self._doing} (for {now - self._doing_since:.0f} s)")
 
     def _write(self, text: str) -> None:
         self._written_at = time.monotonic()
@@ -114,8 +115,9 @@ class LiveReporter:
     def warn(self, text: str) -> None:
         self._display.console.print(f"warning: {text}", style="yellow")
 
-    def progress(self, text: str) -> None:
+    def progress(self, text: str, waited_s: float | None = None) -> None:
         """Replace the text of the live line; an empty text removes the line, for a question."""
+        text = _with_duration(text, waited_s)
         if self._verbose and text and text != self._waiting_for:
             self._display.console.print(text, style="dim")
         self._waiting_for = text

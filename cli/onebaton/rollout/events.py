@@ -100,8 +100,8 @@ class EventStream:
     def detail(self, text: str) -> None:
         self.console.detail(text)
 
-    def progress(self, text: str) -> None:
-        self.console.progress(text)
+    def progress(self, text: str, waited_s: float | None = None) -> None:
+        self.console.progress(text, waited_s)
 
     def expect(self, seconds: float | None) -> None:
         self.console.expect(seconds)

@@ -83,7 +83,7 @@ def test_a_long_silence_gets_a_line_unless_nothing_runs_or_a_question_is_open(lo
 
 def test_a_wait_with_a_slow_poll_has_one_duration(log):
     reporter = log.reporter()
-    reporter.progress("waiting for n2: no answer (11 s)")
+    reporter.progress("waiting for n2: no answer", 11)
     log.now += 60
     reporter.break_silence()
     assert log.lines()[-1][10:] == "waiting for n2: no answer (for 71 s)"

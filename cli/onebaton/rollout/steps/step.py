@@ -149,7 +149,7 @@ class StepContext:
         interval_s: float = 0.5,
         through_refusals: bool = False,
     ) -> T:
-        """As :func:`onebaton.concurrency.waiting.wait_for`; a server that does not answer is retried.
+        """As ``waiting.wait_for``; a server that does not answer is retried.
 
         :param through_refusals: also retry if a server refuses, as all do during an election.
             Otherwise a refusal, e.g. of a wrong password, ends the wait.
