@@ -33,17 +33,24 @@ class OnebatonError(Exception):
     :param message: one sentence: what happened, to what.
     :param details: further lines, each a sentence of its own (never a secret).
     :param resolution: what the operator can do next.
+    :param losses: the values of ``--accept-loss`` that would let the command proceed.
     """
 
     status: ClassVar[Status] = Status.STEP_FAILED
 
     def __init__(
-        self, message: str, *, details: Sequence[str] = (), resolution: str | None = None
+        self,
+        message: str,
+        *,
+        details: Sequence[str] = (),
+        resolution: str | None = None,
+        losses: Sequence[str] = (),
     ) -> None:
         super().__init__(message)
         self.message = message
         self.details = tuple(details)
         self.resolution = resolution
+        self.losses = tuple(losses)
         #: Another danger to the cloud, which is shown last.
         self.alert = ""
         #: Lines of cluster.yaml that would let the command proceed; shown as they are.

@@ -199,11 +199,12 @@ def list_remedies(failures: Sequence[Finding]) -> str:
 class CloudError(StepFailedError):
     """The zone serves, and its cloud does not work. The message is the report's first line."""
 
-    def __init__(self, failures: Sequence[Finding], then: str) -> None:
+    def __init__(self, failures: Sequence[Finding], then: str, losses: Sequence[str] = ()) -> None:
         count = len({failure.id for failure in failures})
         more = f", and {count - 1} more" if count > 1 else ""
         super().__init__(
             f"the cloud does not work: {failures[0].what}: {failures[0].evidence}{more}",
             details=[*list_failures(failures)],
             resolution=f"{list_remedies(failures)} {then}",
+            losses=[*(failure.loss for failure in failures if failure.loss), *losses],
         )

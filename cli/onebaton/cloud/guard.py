@@ -47,6 +47,11 @@ class Findings:
     warnings: tuple[str, ...] = ()
     tolerated: tuple[Finding, ...] = ()
 
+    @property
+    def losses(self) -> list[str]:
+        """The items of the failures that an error names."""
+        return [failure.id for failure in self.failures[:NAMED]]
+
 
 @dataclass(frozen=True, slots=True)
 class Generations:
@@ -176,6 +181,7 @@ class CloudGuard:
                 details=[*list_failures(findings.failures)],
                 resolution=f"{list_remedies(findings.failures)} Then: {self.again}. For another "
                 f"image, run `onebaton abort` before the bake. {_offer(findings)}",
+                losses=findings.losses,
             )
         if findings.checked:
             self.ctx.reporter.note(f"checked from {names}: {', '.join(findings.checked)}")
@@ -234,7 +240,9 @@ class CloudGuard:
             is_cut = (record := served_cutover(world)) is not None and not record.is_rolled
             back = " `onebaton rollback` restores them." if kept and is_cut else ""
             raise CloudError(
-                findings.failures, f"{kept}Then: {self.again}.{back} {_offer(findings)}"
+                findings.failures,
+                f"{kept}Then: {self.again}.{back} {_offer(findings)}",
+                findings.losses,
             )
         if baseline is not None and is_due:
             self.note.save(replace(baseline, is_verified=True))
@@ -258,5 +266,5 @@ class CloudGuard:
 
 
 def _offer(findings: Findings) -> str:
-    options = offer_losses([failure.id for failure in findings.failures[:NAMED]])
+    options = offer_losses(findings.losses)
     return f"To proceed without these items, name them in inventory.dropped, or pass: {options}"

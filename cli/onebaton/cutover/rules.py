@@ -167,6 +167,7 @@ def refuse_losses(found: RehearsalView, accepted: Collection[str]) -> Iterator[F
                 f"{rows} in the rehearsal{objects}",
                 "Save the rows that you need by other means; to continue without them: "
                 f"--accept-loss {table}.",
+                loss=table,
             )
 
 

@@ -166,13 +166,12 @@ class Federated(Role, ABC):
 
     def _refuse(self, found: Iterator[Finding]) -> None:
         if blockers := [*found]:
-            error = BlockedError(
+            raise BlockedError(
                 "; ".join(blocker.what for blocker in blockers),
+                findings=blockers,
                 details=[f"{blocker.evidence}.\n→ {blocker.remedy}" for blocker in blockers],
                 resolution="Once fixed, run the same command again.",
             )
-            error.findings = blockers
-            raise error
 
     def _wait_replicated(self, slave: str) -> None:
         """Write through a slave, and wait until it has that: this proves both directions."""

@@ -22,13 +22,17 @@ def _accept(peer: Peer) -> str:
 
 def unreachable(peer: Peer, evidence: str) -> Finding:
     what, remedy = f"zone {peer.name} does not answer", f"{CONNECT} {_accept(peer)}"
-    return Finding("zone-unreachable", what, evidence, remedy, subjects=(peer.name,))
+    return Finding(
+        "zone-unreachable", what, evidence, remedy, subjects=(peer.name,), loss=peer.item
+    )
 
 
 def out_of_sync(peer: Peer, evidence: str) -> Finding:
     what = f"replication with zone {peer.name} does not work"
     remedy = f"See `onebaton status`, and docs/federation.md for the causes. {_accept(peer)}"
-    return Finding("zone-out-of-sync", what, evidence, remedy, subjects=(peer.name,))
+    return Finding(
+        "zone-out-of-sync", what, evidence, remedy, subjects=(peer.name,), loss=peer.item
+    )
 
 
 def calls_own_address(peer: Peer, evidence: str, vip: str) -> Finding:

@@ -167,7 +167,7 @@ def _judge_drivers(
             yield warning(what, evidence, f"{remedy}.")
         else:
             accept = f"or accept that they stop working: `onebaton rollout --accept-loss {item}`"
-            yield blocker(what, evidence, f"{remedy}; {accept}")
+            yield blocker(what, evidence, f"{remedy}; {accept}", loss=item)
     if find_systems(target) is None:
         yield warning(
             f"it is unknown which drivers OpenNebula {target} removed",

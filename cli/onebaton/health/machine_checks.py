@@ -368,6 +368,7 @@ def own_configuration(case: DoctorInputs) -> Iterator[Finding]:
                 f"{change.what}: {change.conflict}",
                 "Make it in a script of image.scripts and bake again; or accept its loss: "
                 f"`onebaton rollout --accept-loss {change.path}`",
+                loss=change.path,
             )
     yield seen("; ".join(map(str, changes)) or "nothing was changed")
 

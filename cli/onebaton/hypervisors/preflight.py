@@ -102,6 +102,7 @@ def check_sudoers(
             f"it is kept, so oneadmin could not run {name_some(inspections[names[0]].denied, 8)}",
             "Restore the packaged file, and put your own rules into another file in "
             f"/etc/sudoers.d. If you deny these commands on purpose: --accept-loss {path}. {SKIP}",
+            loss=path,
         )
 
 

@@ -84,12 +84,13 @@ class RemovalGuard:
     ) -> None:
         if lost := [path for path in paths if not self._is_given_up(usage, path)]:
             names = name_some([*dict.fromkeys(map(usage.describe, lost))])
-            offer = offer_losses([_name_loss(usage, path) for path in lost])
+            losses = [_name_loss(usage, path) for path in lost]
             raise RefusedError(
                 f"{host.name} is not destroyed: it may have the only copy of {names}",
                 details=[f"the files were not moved: {cause.message}", *cause.details],
                 resolution=f"{cause.resolution or 'Check `onebaton status`.'} To give the files "
-                f"up: {offer}",
+                f"up: {offer_losses(losses)}",
+                losses=losses,
             ) from cause
 
     def _is_given_up(self, usage: Usage, path: str) -> bool:
@@ -124,6 +125,7 @@ class RemovalGuard:
                 resolution="Start the machine, or save these files from its disk (docs/local-files"
                 ".md). To destroy it all the same, add: "
                 + offer_losses([owner.id for owner in refused]),
+                losses=[owner.id for owner in refused],
             )
         self.mover.warn(
             f"no server has the files of {name_some(missing)}: they may have been on "

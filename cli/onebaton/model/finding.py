@@ -23,6 +23,7 @@ class Finding:
     :param subjects: what it is about, e.g. servers that are down or could not be checked.
     :param by_gate: a check repeats it from a gate, which refuses the rollout itself.
     :param is_next_step: it blocks, but is a regular part of the upgrade and no fault.
+    :param loss: the value of ``--accept-loss`` that lifts it, if its remedy offers one.
     """
 
     id: str
@@ -33,6 +34,7 @@ class Finding:
     subjects: tuple[str, ...] = ()
     by_gate: bool = False
     is_next_step: bool = False
+    loss: str = ""
 
     @property
     def blocks(self) -> bool:
@@ -43,7 +45,12 @@ class Finding:
 
 
 class BlockedError(RefusedError):
-    findings: Sequence[Finding] = ()
+    def __init__(
+        self, message: str, *, findings: Sequence[Finding], details: Sequence[str], resolution: str
+    ) -> None:
+        losses = [finding.loss for finding in findings if finding.loss]
+        super().__init__(message, details=details, resolution=resolution, losses=losses)
+        self.findings = findings
 
 
 def refuse_if_any(zone: str, findings: Sequence[Finding], *, again: str) -> None:
@@ -51,10 +58,9 @@ def refuse_if_any(zone: str, findings: Sequence[Finding], *, again: str) -> None
     if not findings:
         return
     count = f"{len(findings)} problems block" if len(findings) > 1 else "1 problem blocks"
-    error = BlockedError(
+    raise BlockedError(
         f"zone {zone}: {count} the next step; nothing more was done",
+        findings=findings,
         details=[str(finding) for finding in findings],
         resolution=f"Once fixed, run: {again}",
     )
-    error.findings = findings
-    raise error

@@ -1,6 +1,5 @@
 """The values of ``--accept-loss``, by what they stand for."""
 
-import re
 import shlex
 from collections.abc import Collection
 from dataclasses import dataclass
@@ -48,9 +47,3 @@ NO_LOSSES = AcceptedLosses()
 def offer_losses(items: Collection[str]) -> str:
     """The options that accept these losses, for a remedy."""
     return shlex.join(word for item in dict.fromkeys(items) for word in ("--accept-loss", item))
-
-
-def find_offers(text: str) -> list[str]:
-    """The losses that a message offers to accept."""
-    found = re.findall(r"--accept-loss (?:'([^']+)'|([/a-z][^\s`]*[^\s`.,;]))", text)
-    return [*dict.fromkeys(quoted or bare for quoted, bare in found)]

@@ -41,14 +41,13 @@ def is_general(obstacles: Sequence[Finding]) -> bool:
 
 
 def explain_obstacles(obstacles: Sequence[Finding]) -> BlockedError:
-    error = BlockedError(
+    return BlockedError(
         f"a rollback cannot keep the writes since the cut: {plural(len(obstacles), 'obstacle')}",
+        findings=obstacles,
         details=[*map(str, obstacles)],
         resolution="Remove these obstacles, then run the same command again. To roll back without "
         "the writes: onebaton rollback --discard-writes",
     )
-    error.findings = obstacles
-    return error
 
 
 def refuse_obstacles(obstacles: Sequence[Finding]) -> None:

@@ -6,15 +6,21 @@ from collections.abc import Iterator
 from onebaton.config.starter import render_value
 from onebaton.context import Context
 from onebaton.errors import OnebatonError
-from onebaton.model.losses import find_offers
 
 
 def suggest_settings(context: Context, error: OnebatonError) -> None:
-    if offered := find_offers("\n".join((*error.details, error.resolution or ""))):
+    if offered := _list_losses(error):
         version = context.config.image.version
         items = dict.fromkeys((*context.config.accept_loss.get(version, ()), *offered))
         lines = (f"    - {render_value(item)}" for item in items)
         error.settings = "\n".join(("accept_loss:", f"  {version}:", *lines))
+
+
+def _list_losses(error: BaseException | None) -> tuple[str, ...]:
+    """A step that fails repeats the remedy of its cause."""
+    if not isinstance(error, OnebatonError):
+        return ()
+    return error.losses or _list_losses(error.__cause__)
 
 
 @contextlib.contextmanager

@@ -58,6 +58,7 @@ def require_nothing_added(
             f"{change.resume_command}. For a package or a baked file, run `onebaton abort`, update "
             "inventory.baked, and bake again. To do without them: "
             + offer_losses([found.item for found in added]),
+            losses=[found.item for found in added],
         )
 
 

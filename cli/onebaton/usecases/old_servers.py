@@ -47,14 +47,13 @@ def require_cloud(context: Context, world: World, record: CutoverRecord) -> Sequ
     found = check_cloud(context, world, record)
     if failures := [one for one in found if one.blocks]:
         items = [*dict.fromkeys(one.id for one in failures)][:NAMED]
-        error = BlockedError(
+        raise BlockedError(
             "the cloud would not work on the old servers; no server was stopped",
+            findings=failures,
             details=[*list_failures(failures)],
             resolution=f"{list_remedies(failures)} Then run the same command again. To roll back "
             f"without these items, pass: {offer_losses(items)}",
         )
-        error.findings = failures
-        raise error
     return found
 
 

@@ -43,6 +43,7 @@ def rehearse(
         f"the rehearsal of OpenNebula {view.version} found what blocks a cut-over",
         details=view.refusals,
         resolution="Production was not touched. Correct that, then rehearse again.",
+        losses=sorted(view.losses.keys() - context.accepted.tables),
     )
     suggest_settings(context, refusal)
     return view, refusal if view.refusals else None

@@ -4,6 +4,7 @@ Each test starts from the result of the previous one.
 """
 
 import json
+import re
 import time
 from concurrent.futures import ThreadPoolExecutor
 from itertools import groupby
@@ -19,7 +20,6 @@ from tests.real.on_files.users import SHARED_DATA
 from tests.real.on_files.using import adopt_as_hosts, change_leader, working
 from tests.real.packages import LATEST
 
-from onebaton.model.losses import find_offers
 from onebaton.node.access.reachability import FILTERED, OPEN, knock
 from onebaton.util.lists import grouped
 
@@ -107,7 +107,8 @@ def test_the_plan_refuses_a_proxy_to_sunstone_and_lists_the_jobs(estate, adminis
 
 def test_a_dead_port_and_an_exposed_one_are_refused_before_the_cut(estate, administrator):
     refusal = " ".join(administrator.onebaton("rollout", status=REFUSED).err.split())
-    assert sorted(find_offers(refusal)) == [f"exposed:{ONEGATE}", "reference:port:8123"]
+    offered = re.findall(r"--accept-loss ([\w:]+)", refusal)
+    assert sorted({*offered}) == [f"exposed:{ONEGATE}", "reference:port:8123"]
     assert all(text in refusal for text in (PORTAL, "the control machine", "kvm1"))
     assert estate.leader() in estate.addresses(HAND_BUILT)
     remove_proxy(estate, 8123)

@@ -82,6 +82,7 @@ class NodeEdits(NodeAdapter):
                     f"{name_some(paths, NAMED)}",
                     details=errors,
                     resolution=f"Save these files, then add: {offer_losses(paths)}",
+                    losses=paths,
                 )
             if edits:
                 holders = ", ".join(host.name for host, error in answers.items() if error is None)
@@ -124,6 +125,7 @@ class NodeEdits(NodeAdapter):
                 f"{node.name} is not destroyed: its edited files cannot be read",
                 details=[error.message],
                 resolution=f"Save what you need from it, then add: {offer_losses([unread.path])}",
+                losses=[unread.path],
             ) from error
         edited = parse_or_raise(node.name, lambda: configuration.read_edited(archive))
         record = files.pop(inherited.RECORD, File(b"")).text

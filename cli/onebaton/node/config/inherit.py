@@ -111,6 +111,7 @@ class NodeChanges(NodeEdits):
                 details=[f"{change}: {change.conflict}" for change in lost],
                 resolution="Make each change in a script of image.scripts and bake again, or "
                 f"discard it: {offer_losses([change.path for change in lost])}",
+                losses=[change.path for change in lost],
             )
         vip = self.config.zone.vips[0].address
         files = configuration.move_services(found.files, edited.addresses, vip)

@@ -24,6 +24,7 @@ from typing import Self
 
 from onebaton.errors import StepFailedError
 from onebaton.model.cutover import SETTINGS, OnedbRun
+from onebaton.model.losses import offer_losses
 from onebaton.model.node import SshTarget
 from onebaton.node.cutover import labels
 from onebaton.node.cutover.change_log import (
@@ -445,7 +446,8 @@ def require_rows_kept(
             f"the migration loses rows of {', '.join(lost)}, and that was not accepted",
             details=[*lost.values(), f"seen on {host.name}; the zone's own database has them all"],
             resolution="Run `onebaton rehearse` to see these rows. If they may be lost, run the "
-            f"same command with {' '.join(f'--accept-loss {table}' for table in lost)}.",
+            f"same command with {offer_losses(lost)}.",
+            losses=[*lost],
         )
 
 

@@ -246,6 +246,7 @@ class Courier:
                 f"{name} cannot be read, and may have the only copy of {name_some(vms)}",
                 resolution=f"Start {name}, and run `onebaton recover`. To destroy it all the same, "
                 f"add: {offer_losses([f'results:{name}'])}",
+                losses=[f"results:{name}"],
             )
 
     def describe(self) -> Iterator[OperationRow]:

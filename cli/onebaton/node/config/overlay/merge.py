@@ -68,6 +68,7 @@ class Merge:
                     ", ".join(map(str, keys)),
                     "To keep the edit, run `onebaton inventory --fetch` and commit the result. To "
                     f"discard it, add: {offer_losses([f'edit:{path}'])}",
+                    loss=f"edit:{path}",
                 )
 
     def apply(self, inherited: Files, reveal: Reveal) -> Files:
