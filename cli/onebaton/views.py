@@ -7,8 +7,7 @@ epoch, in UTC; ``None`` means that something was not observed.
 from dataclasses import dataclass
 from typing import Literal
 
-#: Metadata of a field that only the tables use.
-NOT_IN_JSON = {"json": False}
+from onebaton.model.finding import Finding
 
 #: How a run ended. stopped: after the stage of ``--until``; waiting: for an approval; unfinished:
 #: it still runs, or was killed.
@@ -262,23 +261,13 @@ class RehearsalView:
 
 
 @dataclass(frozen=True, slots=True)
-class ObstacleRow:
-    """``id`` names its kind, and is stable across versions."""
-
-    id: str
-    what: str
-    evidence: str
-    remedy: str
-
-
-@dataclass(frozen=True, slots=True)
 class RollbackView:
     """The answer of ``rollback --check``."""
 
     zone_name: str
     to_version: str
     keeps_writes: bool
-    obstacles: tuple[ObstacleRow, ...]
-    warnings: tuple[ObstacleRow, ...] = ()
-    not_proved: tuple[ObstacleRow, ...] = ()
+    obstacles: tuple[Finding, ...]
+    warnings: tuple[Finding, ...] = ()
+    not_proved: tuple[Finding, ...] = ()
     duration_s: float | None = None

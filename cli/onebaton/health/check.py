@@ -15,12 +15,12 @@ from pydantic.json_schema import SkipJsonSchema
 from onebaton.health.checkup import Checkup
 from onebaton.model.facts import Examination, FrontEndFacts, RaftHook, Unknown
 from onebaton.model.federation import FederatedZone
+from onebaton.model.fields import NOT_IN_JSON
 from onebaton.model.finding import Finding, Verdict
 from onebaton.model.hosts import Placement
 from onebaton.model.world import Member
 from onebaton.rollout.progress import AT_REST, PendingChanges
 from onebaton.rollout.situation import Situation
-from onebaton.views import NOT_IN_JSON
 
 T = TypeVar("T")
 _RESTORE_ACCESS = "Restore ssh and API access to the machine, then check again."

@@ -1,10 +1,13 @@
 """What gates, pre-flights and the doctor's checks find."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 
+from pydantic.json_schema import SkipJsonSchema
+
 from onebaton.errors import RefusedError
+from onebaton.model.fields import NOT_IN_JSON
 
 
 class Verdict(StrEnum):
@@ -30,11 +33,11 @@ class Finding:
     what: str
     evidence: str
     remedy: str
-    verdict: Verdict = Verdict.BLOCKER
-    subjects: tuple[str, ...] = ()
-    by_gate: bool = False
-    is_next_step: bool = False
-    loss: str = ""
+    verdict: SkipJsonSchema[Verdict] = field(default=Verdict.BLOCKER, metadata=NOT_IN_JSON)
+    subjects: SkipJsonSchema[tuple[str, ...]] = field(default=(), metadata=NOT_IN_JSON)
+    by_gate: SkipJsonSchema[bool] = field(default=False, metadata=NOT_IN_JSON)
+    is_next_step: SkipJsonSchema[bool] = field(default=False, metadata=NOT_IN_JSON)
+    loss: SkipJsonSchema[str] = field(default="", metadata=NOT_IN_JSON)
 
     @property
     def blocks(self) -> bool:

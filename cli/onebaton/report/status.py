@@ -11,6 +11,7 @@ from onebaton.clone.clone import Clone
 from onebaton.model.cutover import CutoverState
 from onebaton.model.facts import PremigrationStage
 from onebaton.model.federation import FederatedZone
+from onebaton.model.fields import NOT_IN_JSON
 from onebaton.model.image import short_name
 from onebaton.model.node import ClonePhase, Node
 from onebaton.model.world import Member, World
@@ -21,7 +22,7 @@ from onebaton.rollout.stage_progress import Waiting
 from onebaton.rollout.steps.provision import Destroy
 from onebaton.rollout.steps.retire import Fence, Retire, Swap
 from onebaton.templates import moment
-from onebaton.views import NOT_IN_JSON, OperationRow, PartRow
+from onebaton.views import OperationRow, PartRow
 
 
 @dataclass(frozen=True, slots=True)

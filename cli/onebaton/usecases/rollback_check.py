@@ -3,6 +3,7 @@
 import math
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 
 from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError, Status
@@ -20,20 +21,21 @@ from onebaton.usecases.forecast import read_rollback_durations
 from onebaton.usecases.host_run import observe_hosts
 from onebaton.usecases.observation import observe
 from onebaton.util.lists import name_some
-from onebaton.views import ObstacleRow, RollbackView
+from onebaton.views import RollbackView
 
 #: How often ``status --watch`` searches the database.
 REFRESH_S = 60.0
 NAMED = 5
 _BEFORE = "the rollback checks that before its downtime", "If it fails there, no server is stopped."
 _AFTER = "that shows only when they run", "Run `onebaton verify` after the rollback."
+_unproved = partial(Finding, verdict=Verdict.UNKNOWN)
 #: What ``--check`` cannot prove, because it writes no database and starts nothing.
 _NEVER_PROVED = (
-    ObstacleRow("space", "the copies of the database and of local files fit", *_BEFORE),
-    ObstacleRow("round-trip", "the migrator reproduces the new database", *_BEFORE),
-    ObstacleRow("fsck", "the old onedb fsck finds no new error", *_BEFORE),
-    ObstacleRow("unreadable", "the old oned reads every changed object", *_BEFORE),
-    ObstacleRow("services", "the old servers' services, monitoring and hooks work", *_AFTER),
+    _unproved("space", "the copies of the database and of local files fit", *_BEFORE),
+    _unproved("round-trip", "the migrator reproduces the new database", *_BEFORE),
+    _unproved("fsck", "the old onedb fsck finds no new error", *_BEFORE),
+    _unproved("unreadable", "the old oned reads every changed object", *_BEFORE),
+    _unproved("services", "the old servers' services, monitoring and hooks work", *_AFTER),
 )
 
 
@@ -74,7 +76,7 @@ def check_rollback(context: Context) -> tuple[RollbackView, Status]:
         *old_servers.find_edits(context, world, record),
     )
     rows, warnings, unknown = (
-        tuple(ObstacleRow(f.id, f.what, f.evidence, f.remedy) for f in found if f.verdict is kind)
+        tuple(f for f in found if f.verdict is kind)
         for kind in (Verdict.BLOCKER, Verdict.WARNING, Verdict.UNKNOWN)
     )
     not_proved = (*_NEVER_PROVED, *unknown)
