@@ -10,6 +10,7 @@ from onebaton import shell
 from onebaton.model.facts import Unknown
 from onebaton.model.node import SshTarget
 from onebaton.node.access.ssh import Ssh
+from onebaton.zone.answer_xml import parse_answer
 from onebaton.zone.api import OneZone
 
 #: Only a few hosts are needed, so a large cloud is sampled: the ones with the most free memory.
@@ -77,7 +78,7 @@ def list_kvm_hosts(pool: str) -> list[str]:
 
     hosts = [
         host
-        for host in ElementTree.fromstring(pool)  # noqa: S314 - of the zone's own oned
+        for host in parse_answer(pool, "hostpool.info")
         if host.findtext("VM_MAD") in ("kvm", "qemu") and host.findtext("STATE") in _MONITORED
     ]
     hosts.sort(key=free_kib, reverse=True)

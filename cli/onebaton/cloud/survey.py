@@ -6,7 +6,7 @@ from xml.etree import ElementTree
 
 from onebaton import shell
 from onebaton.cloud.probe import AT_ONCE, NO_ANSWER, Probe
-from onebaton.errors import OnebatonError, StepFailedError
+from onebaton.errors import OnebatonError
 from onebaton.model.facts import Unknown
 from onebaton.model.survey import (
     CloudSurvey,
@@ -18,6 +18,7 @@ from onebaton.model.survey import (
     is_older_series,
 )
 from onebaton.model.world import Member
+from onebaton.zone.answer_xml import parse_answer
 from onebaton.zone.api import OneZone
 from onebaton.zone.datastores import find_container_obstacles
 
@@ -38,11 +39,7 @@ def survey_cloud(probe: Probe, api: OneZone, leader: Member, *, log_in: Logins) 
     """List the users of drivers, and ask the hypervisors that ``log_in`` selects."""
 
     def read(method: str, *parameters: int) -> ElementTree.Element:
-        answer = api.request(leader.server.endpoint, method, *parameters)
-        try:
-            return ElementTree.fromstring(str(answer))  # noqa: S314 - of our own oned
-        except ElementTree.ParseError as error:
-            raise StepFailedError(f"the answer to one.{method} is not XML: {error}") from None
+        return parse_answer(api.request(leader.server.endpoint, method, *parameters), method)
 
     hosts, datastores = read("hostpool.info"), read("datastorepool.info")
     users = (*_list_users(hosts, datastores, read("vnpool.info", *_ALL)),)

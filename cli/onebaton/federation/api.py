@@ -10,11 +10,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from xml.etree import ElementTree
 
-from onebaton.errors import UnavailableError
 from onebaton.model.federation import NO_RECORD, SHARED_TABLES, FederatedRecord, Peer, RowKey
 from onebaton.model.zone import Server
 from onebaton.node.database import object_xml
 from onebaton.node.raft import raft_log
+from onebaton.zone.answer_xml import parse_answer
 from onebaton.zone.api import PAGE, OneZone
 
 #: Other records have the largest 64-bit number there, which SQLite stores as a real number.
@@ -111,11 +111,4 @@ class OneFederation:
         return [[value.text or "" for value in row] for row in result.iterfind("RESULT/ROW")]
 
     def _read(self, endpoint: str, method: str, *params: object) -> ElementTree.Element:
-        answer = str(self.api.request(endpoint, method, *params))
-        try:
-            return ElementTree.fromstring(answer)  # noqa: S314 - of the federation's own oned
-        except ElementTree.ParseError as error:
-            raise UnavailableError(
-                f"the answer of {endpoint} to one.{method} is not XML ({error})",
-                resolution="Read oned.log on the leader of that zone.",
-            ) from None
+        return parse_answer(self.api.request(endpoint, method, *params), method)

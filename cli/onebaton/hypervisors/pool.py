@@ -1,17 +1,14 @@
 """The port ``HostPool``, by XML-RPC."""
 
-import io
 import itertools
 import math
 import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
 
 from onebaton.cloud.canary import HostCanary
 from onebaton.cloud.survey import is_machine
-from onebaton.errors import StepFailedError
 from onebaton.hypervisors.datastores import choose_datastore
 from onebaton.hypervisors.model import Host, HostState, Vm
 from onebaton.hypervisors.ports import HostPool
@@ -19,6 +16,7 @@ from onebaton.model.world import Member
 from onebaton.model.zone import version_key
 from onebaton.rollout.steps.step import StepContext
 from onebaton.util.lists import grouped
+from onebaton.zone.answer_xml import stream_objects
 from onebaton.zone.api import DONE, PAGE, OneZone, lcm_state_name, vm_state, vm_state_name
 
 #: By STATE of a host.
@@ -84,17 +82,8 @@ class OneHostPool(HostPool):
         HostCanary(ctx, self.api, leader.server.endpoint, "", self.canary_s).remove_older(math.inf)
 
     def _read(self, leader: Member, tag: str, method: str, *values: object) -> Iterator[Element]:
-        """The objects of an answer, each valid until the next: a whole pool is a large tree."""
-        answer = str(self.api.request(leader.server.endpoint, method, *values)).encode()
-        depth, level = 0, int("pool" in method)
-        try:
-            for event, element in ElementTree.iterparse(io.BytesIO(answer), ("start", "end")):  # noqa: S314 - of our own oned
-                depth += 1 if event == "start" else -1
-                if event == "end" and depth == level and element.tag == tag:
-                    yield element
-                    element.clear()
-        except ElementTree.ParseError as error:
-            raise StepFailedError(f"the answer to one.{method} is not XML: {error}") from None
+        answer = self.api.request(leader.server.endpoint, method, *values)
+        return stream_objects(answer, method, tag)
 
 
 def parse_host(host: Element, inherited: Mapping[str, str]) -> Host:

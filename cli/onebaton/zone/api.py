@@ -32,6 +32,7 @@ from onebaton.model.zone import (
     Zone,
     grpc_endpoint,
 )
+from onebaton.zone.answer_xml import parse_answer
 
 T = TypeVar("T")
 
@@ -363,7 +364,7 @@ class OneZone:
         return Transients(tuple(found), looked_at, complete)
 
     def read_xml(self, endpoint: str, method: str, *params: object) -> ElementTree.Element:
-        return ElementTree.fromstring(str(self.request(endpoint, method, *params)))  # noqa: S314 - of the zone's own oned
+        return parse_answer(self.request(endpoint, method, *params), method)
 
     def request(self, endpoint: str, method: str, *params: object) -> str | int:
         """The value of any call, as ``oned`` sent it: an id, or XML."""
