@@ -12,7 +12,7 @@ import os
 import tempfile
 from dataclasses import asdict, dataclass
 from pathlib import Path
-from typing import Generic
+from typing import Any, Generic
 
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
@@ -45,10 +45,6 @@ CONTEXT = b"onebaton plan 1\n"
 _KINDS = {"request": HostsArtefact, "cutover": RollbackArtefact}
 
 
-class OtherPlanError(UnreadableError):
-    """The file has another kind of plan."""
-
-
 def write(path: Path, artefact: WrittenPlan, key: Secret | None) -> str:
     plan = plain(artefact)
     signatures = (sign(canonical(plan), key),) if key is not None else ()
@@ -73,22 +69,23 @@ def write_text(path: Path, text: str) -> None:
             temporary.unlink(missing_ok=True)
 
 
-def read(path: Path) -> "PlanFile[Artefact] | PlanFile[RollbackArtefact]":
-    """Read a file of ``onebaton plan``."""
-    try:
-        return read_as(path, Artefact)
-    except OtherPlanError:
-        return read_as(path, RollbackArtefact)
+def read(path: Path) -> "PlanFile[Any]":
+    """Read a file of ``onebaton plan``: that of a rollout, or of a rollback."""
+    return _read(path, Artefact, RollbackArtefact)
 
 
 def read_as(path: Path, kind: type[AnyArtefact]) -> "PlanFile[AnyArtefact]":
-    """Read a file, and check its digest.
+    return _read(path, kind)
+
+
+def _read(path: Path, *kinds: type[WrittenPlan]) -> "PlanFile[Any]":
+    """Read a file of one of these kinds, and check its digest.
 
     :raises UnreadableError: if it is no plan, or one of another format.
     :raises RefusedError: if the digest is not that of the plan.
     """
     what = f"the plan {path}"
-    writer = "hypervisors plan" if kind is HostsArtefact else "plan"
+    writer = "hypervisors plan" if HostsArtefact in kinds else "plan"
     resolution = f"Name a file that `onebaton {writer} --out` wrote, with this version of onebaton."
     try:
         with path.open("rb") as opened:
@@ -111,8 +108,9 @@ def read_as(path: Path, kind: type[AnyArtefact]) -> "PlanFile[AnyArtefact]":
         )
     body = canonical(file.plan)
     fields = file.plan if isinstance(file.plan, dict) else {}
-    if next((found for key, found in _KINDS.items() if key in fields), Artefact) is not kind:
-        raise OtherPlanError(f"{what} is for another command", resolution=resolution)
+    kind: type[Any] = next((found for key, found in _KINDS.items() if key in fields), Artefact)
+    if kind not in kinds:
+        raise UnreadableError(f"{what} is for another command", resolution=resolution)
     artefact = read_json(body, kind, what=what, resolution=resolution)
     return PlanFile(artefact, digest, body, file.signatures)
 

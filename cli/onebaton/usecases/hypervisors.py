@@ -24,7 +24,7 @@ from onebaton.usecases.host_run import HostRun, list_host_warnings, observe_host
 from onebaton.usecases.losses import suggesting_settings
 from onebaton.usecases.observation import observe
 from onebaton.usecases.plan import HOUR_S, read_key, read_settings
-from onebaton.usecases.review import NoGuard, open_plan_file, require_trusted
+from onebaton.usecases.review import NoGuard, require_trusted, use_plan_options
 from onebaton.util.plural import plural
 from onebaton.views import ReportView
 
@@ -72,8 +72,9 @@ def upgrade_hosts(
 ) -> ReportView:
     """With ``show_plan``, a plan that was not reviewed is shown and has to be confirmed."""
     require_no_clone(given, "the hypervisors")
+    file = plan_file.read_as(given.options.plan, HostsArtefact) if given.options.plan else None
     with (
-        open_plan_file(given, HostsArtefact) as (context, file),
+        use_plan_options(given, file) as context,
         begin_change(context, UPGRADE + request.words) as change,
     ):
         guard, run = _guard_plan(context, file, request), HostRun(change)

@@ -5,12 +5,13 @@ from onebaton.context import Context
 from onebaton.model.cutover import CutoverState
 from onebaton.planner import PlanView, describe_step
 from onebaton.review.artefact import PlanOptions, RollbackArtefact
+from onebaton.review.plan_file import PlanFile
 from onebaton.review.use import RollbackGuard
 from onebaton.rollback.plan import plan_rollback, require_possible
 from onebaton.rollback.refusals import refuse_obstacles
 from onebaton.usecases.observation import observe
 from onebaton.usecases.plan import HOUR_S, read_settings
-from onebaton.usecases.review import open_plan_file, require_trusted
+from onebaton.usecases.review import require_trusted, use_plan_options
 from onebaton.usecases.rollback import roll_back
 from onebaton.usecases.rollback_check import find_obstacles
 from onebaton.views import ReportView
@@ -56,11 +57,9 @@ def plan_revert(context: Context) -> tuple[PlanView, RollbackArtefact]:
     )
 
 
-def apply_revert(given: Context) -> ReportView:
+def apply_revert(given: Context, file: PlanFile[RollbackArtefact]) -> ReportView:
     """``rollout --plan`` with the plan of a rollback."""
-    with open_plan_file(given, RollbackArtefact) as (context, file):
-        if file is None:
-            raise TypeError("a revert is carried out only with its plan")
+    with use_plan_options(given, file) as context:
         require_trusted(context, file, "plan", "rollout")
         options, record = context.options, context.notes.cutover.load()
         replan = f"{options.command_line('plan')} --out {options.plan}"

@@ -11,7 +11,6 @@ from onebaton.cutover.rehearse import newest_rehearsal
 from onebaton.errors import RefusedError, UsageError
 from onebaton.model.world import World
 from onebaton.planner import PlanView, plan_roll
-from onebaton.review import plan_file
 from onebaton.review.artefact import AnyArtefact, Artefact, essence
 from onebaton.review.guard import PlanGuard, PlanInputs
 from onebaton.review.plan_file import PlanFile
@@ -39,15 +38,12 @@ class NoGuard:
 
 
 @contextlib.contextmanager
-def open_plan_file(
-    context: Context, kind: type[AnyArtefact]
-) -> Iterator[tuple[Context, PlanFile[AnyArtefact] | None]]:
-    """Read the file of ``--plan``; the context has the options that the plan was made with."""
+def use_plan_options(context: Context, file: PlanFile[AnyArtefact] | None) -> Iterator[Context]:
+    """A context with the options that the file of ``--plan`` was made with."""
     options = context.options
-    if options.plan is None:
-        yield context, None
+    if file is None:
+        yield context
         return
-    file = plan_file.read_as(options.plan, kind)
     asked = file.artefact.asked
     differs = {
         "--version": options.version not in (None, asked.version),
@@ -61,7 +57,7 @@ def open_plan_file(
         )
     digest = file.artefact.image.digest if isinstance(file.artefact, Artefact) else None
     with context.derive(**asdict(asked), image_digest=digest) as planned:
-        yield planned, file
+        yield planned
 
 
 def keep_plan_file(context: Context) -> None:

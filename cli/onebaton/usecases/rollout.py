@@ -17,7 +17,7 @@ from onebaton.planner import PlanView, plan_roll
 from onebaton.renewal.step import STEP_ID as RENEWAL
 from onebaton.report.cut import CutReport
 from onebaton.review import plan_file
-from onebaton.review.artefact import Artefact, RollbackArtefact
+from onebaton.review.artefact import RollbackArtefact
 from onebaton.review.guard import PlanGuard
 from onebaton.rollout.boundaries import StageBoundaries
 from onebaton.rollout.notices import Notice, Notify
@@ -42,7 +42,7 @@ from onebaton.usecases.review import (
     fetch_plan_file,
     guard_plan,
     keep_plan_file,
-    open_plan_file,
+    use_plan_options,
 )
 from onebaton.views import ReportView
 
@@ -57,11 +57,11 @@ def roll_out(given: Context, show_plan: Callable[[PlanView], None] | None = None
 
     :param show_plan: with it, a plan that was not reviewed is shown and has to be confirmed.
     """
-    path = given.options.plan
-    if path is not None and isinstance(plan_file.read(path).artefact, RollbackArtefact):
-        return apply_revert(given)
+    file = plan_file.read(given.options.plan) if given.options.plan else None
+    if file is not None and isinstance(file.artefact, RollbackArtefact):
+        return apply_revert(given, file)
     with (
-        open_plan_file(given, Artefact) as (context, file),
+        use_plan_options(given, file) as context,
         suggesting_settings(context),
         begin_change(context, "rollout") as change,
     ):
