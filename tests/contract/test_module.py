@@ -200,7 +200,10 @@ def test_an_image_can_be_one_that_the_module_knows_by_name(lab: ModuleLab):
     spec = replace(lab.spec(1), image=image.name, image_digest=image.digest)
     lab.platform.apply([spec])
     assert [node.spec for node in lab.platform.nodes()] == [spec]
-    assert lab.platform._terraform.outputs()["nodes"][spec.name]["image"] == "templates/9000"
+    assert (
+        lab.platform._terraform.read_state().outputs["nodes"][spec.name]["image"]
+        == "templates/9000"
+    )
 
 
 def test_an_inventory_that_says_something_else_makes_no_node_vanish():

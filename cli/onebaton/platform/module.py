@@ -294,12 +294,13 @@ class ModulePlatform(TerraformPlatform):
         }
 
     def _inventory(self) -> Inventory:
-        resources = self._terraform.resources()
+        state = self._terraform.read_state()
+        resources = state.resources
         failed = {node_of(resource.address) for resource in resources if resource.tainted}
         recorded: dict[str, set[object]] = defaultdict(set)
         for resource in resources:
             recorded[node_of(resource.address)].add(resource.values.get("id"))
-        outputs = self._terraform.outputs().get("nodes") or {}
+        outputs = state.outputs.get("nodes") or {}
         # After a failed apply, the output still lists nodes that have left the state.
         nodes = {name: self._node(name, outputs[name]) for name in outputs if name in recorded}
         seen = self._find_machines(nodes)

@@ -392,7 +392,7 @@ class TerraformPlatform(ABC):
         return Placement()
 
     def recorded(self) -> StateIdentity | None:
-        return self._terraform.recorded()
+        return self._terraform.read_state().identity
 
     def isolate_new_nodes(self, archive: bytes) -> None:  # noqa: B027 - a VM is isolated over ssh
         """See ``Platform.isolate_new_nodes``."""
@@ -451,7 +451,7 @@ class TerraformPlatform(ABC):
         subnets = self._subnets(desired)
         inventory = self._inventory()
         todo = difference(inventory, desired, subnets, recreate)
-        if not desired and not todo.lines() and self._terraform.resources():
+        if not desired and not todo.lines() and self._terraform.read_state().resources:
             # A run may have ended before its first node. Only a plan shows what a module removes.
             with self._planned(inventory, desired, todo) as plan:
                 unused = (c.address for c in plan.changes if {*c.actions} == {"delete"})

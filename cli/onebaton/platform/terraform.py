@@ -109,6 +109,27 @@ class Resource:
 
 
 @dataclass(frozen=True, slots=True)
+class StoredState:
+    """Terraform's state at one moment; ``text`` is empty before the first run."""
+
+    text: str = field(repr=False)
+
+    @property
+    def resources(self) -> tuple[Resource, ...]:
+        return parse_state(self.text)
+
+    @property
+    def outputs(self) -> Mapping[str, Any]:
+        """After a failed apply, those of the previous one."""
+        stored = json.loads(self.text or "{}").get("outputs") or {}
+        return {name: output["value"] for name, output in stored.items()}
+
+    @property
+    def identity(self) -> StateIdentity | None:
+        return state_identity(self.text)
+
+
+@dataclass(frozen=True, slots=True)
 class SavedPlan:
     """A plan file, its changes by address, and its ``terraform show -json`` output (``shown``)."""
 
@@ -209,18 +230,9 @@ class Terraform:
             settings = json.dumps(self.backend.settings())
             (self.directory / BACKEND).write_text(settings, "utf-8")
 
-    def resources(self) -> tuple[Resource, ...]:
-        """Parse the stored state: ``terraform show`` would start the provider (seconds on AWS)."""
-        return parse_state(self._stored())
-
-    def outputs(self) -> Mapping[str, Any]:
-        """The outputs in Terraform's state; after a failed apply, those of the previous one."""
-        stored = json.loads(self._stored() or "{}").get("outputs") or {}
-        return {name: output["value"] for name, output in stored.items()}
-
-    def recorded(self) -> StateIdentity | None:
-        """Identify the current version of Terraform's state; ``None`` before the first run."""
-        return state_identity(self._stored())
+    def read_state(self) -> StoredState:
+        """``terraform show`` would start the provider, which takes seconds on AWS."""
+        return StoredState(self._stored())
 
     def _stored(self) -> str:
         # Terraform caches its backend here, and would keep reading the old one after a change in

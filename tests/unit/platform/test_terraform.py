@@ -46,7 +46,7 @@ def test_missing_terraform_says_what_to_install(tmp_path: Path, monkeypatch: pyt
 
 def test_there_is_nothing_before_the_first_run(tmp_path: Path):
     never = Terraform(module=tmp_path, directory=tmp_path / "f", reporter=ListReporter())
-    assert never.resources() == ()
+    assert never.read_state().resources == ()
     assert never.recorded() is None
 
 
@@ -84,7 +84,7 @@ def test_a_state_that_moved_from_a_store_to_the_directory_is_read_there(
     (folder / ".terraform" / "terraform.tfstate").touch()
     (folder / "backend.tf.json").write_text("{}")
     here = Terraform(module=tmp_path / "module", directory=folder, reporter=ListReporter())
-    assert here.resources() == ()
+    assert here.read_state().resources == ()
     assert (tmp_path / "f.log").read_text().split() == ["init", "state"]
 
 

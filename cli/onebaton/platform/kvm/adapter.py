@@ -100,7 +100,7 @@ class KvmPlatform(ModulePlatform):
 
     def host_key(self, machine: str) -> str:
         """Read the key through the machine's guest agent, not over the network."""
-        outputs = self._terraform.outputs().get("nodes") or {}
+        outputs = self._terraform.read_state().outputs.get("nodes") or {}
         name = next((name for name in outputs if outputs[name]["instance"] == machine), None)
         if name is None:
             raise UnavailableError(
@@ -214,7 +214,7 @@ class KvmPlatform(ModulePlatform):
 
     def _recorded_hosts(self) -> dict[str, str]:
         """The URI of each node's host, by the node's name."""
-        outputs = self._terraform.outputs().get("nodes") or {}
+        outputs = self._terraform.read_state().outputs.get("nodes") or {}
         return {name: node["host"] for name, node in outputs.items()}
 
     def _find_machines(self, nodes: Mapping[str, Node]) -> Mapping[str, Seen]:

@@ -279,7 +279,7 @@ class PodmanPlatform(TerraformPlatform):
 
     def _resources(self) -> tuple[Resource, ...]:
         """Terraform's state. Nodes that these settings cannot reach must not count as lost."""
-        resources = self._terraform.resources()
+        resources = self._terraform.read_state().resources
         for container in list_recorded(resources, self.cluster):
             if bool(container.host) != bool(self.settings.hosts):
                 raise RefusedError(
@@ -289,7 +289,8 @@ class PodmanPlatform(TerraformPlatform):
                 )
         return resources
 
-    def _containers(self) -> tuple[Container, ...]:
+    def _containers(self, _resources: Sequence[Resource] | None = None, /) -> tuple[Container, ...]:
+        """A caller that has read Terraform's state passes it, as it names the podman hosts."""
         return parse_containers(self.podman.run(["ps", "--all", "--format", "json"]).stdout)
 
     def _networks(self) -> tuple[PodmanNetwork, ...]:
@@ -297,16 +298,12 @@ class PodmanPlatform(TerraformPlatform):
 
     def nodes(self) -> tuple[Node, ...]:
         # Every observation calls this, and needs no networks.
-        resources, containers = self._resources(), self._containers()
+        containers = self._containers(resources := self._resources())
         return take_inventory(resources, containers, (), cluster=self.cluster).nodes()
 
     def _inventory(self) -> Inventory:
-        return take_inventory(
-            self._resources(),
-            self._containers(),
-            self._networks(),
-            cluster=self.cluster,
-        )
+        containers = self._containers(resources := self._resources())
+        return take_inventory(resources, containers, self._networks(), cluster=self.cluster)
 
     def _image_problem(self, name: str, digest: str) -> str | None:
         return self._local_image_problem(name, digest)

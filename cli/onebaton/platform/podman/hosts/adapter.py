@@ -28,6 +28,7 @@ from onebaton.platform.podman.inventory import (
     list_recorded,
     parse_containers,
 )
+from onebaton.platform.terraform import Resource
 from onebaton.process import Completed
 from onebaton.templates import part
 from onebaton.util.lists import grouped
@@ -70,9 +71,10 @@ class HostedPodmanPlatform(PodmanPlatform):
     def _networks(self) -> tuple[PodmanNetwork, ...]:
         return ()
 
-    def _containers(self) -> tuple[Container, ...]:
+    def _containers(self, resources: Sequence[Resource] | None = None, /) -> tuple[Container, ...]:
         """One container for each of the zone's nodes, and all foreign ones."""
-        recorded = [*list_recorded(self._resources(), self.cluster)]
+        resources = self._resources() if resources is None else resources
+        recorded = [*list_recorded(resources, self.cluster)]
         hosts = self.settings.hosts
         instances = {container.node.instance for container in recorded}
 
