@@ -152,11 +152,15 @@ class OperationRow:
 
 @dataclass(frozen=True, slots=True)
 class PartRow:
-    """How long a part takes; ``source`` is the origin of a figure that was not just measured."""
+    """How long a part takes; ``source`` is the origin of a figure that was not just measured.
+
+    :param kind: the work that it stands for in the estimate of a rollout's duration, if any.
+    """
 
     what: str
     seconds: float
     source: str = ""
+    kind: str = ""
 
 
 @dataclass(frozen=True, slots=True)

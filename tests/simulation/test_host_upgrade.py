@@ -86,7 +86,9 @@ def test_the_plan_warns_once_of_a_datastore_s_only_bridge():
 def test_the_estimated_duration_has_the_rehearsal_s_parts_and_the_waves():
     def estimate(count: int, upgrade_s: float) -> float:
         goal = cutover.goal_of()
-        rehearsal = replace(goal.cut.rehearsal, parts=(PartRow(UPGRADE, upgrade_s),))
+        rehearsal = replace(
+            goal.cut.rehearsal, parts=(PartRow("migration", upgrade_s, kind=UPGRADE),)
+        )
         tool, _ = make(count, goal=replace(goal, cut=replace(goal.cut, rehearsal=rehearsal)))
         return show_plan(tool._context()).duration_s
 

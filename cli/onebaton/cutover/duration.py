@@ -5,9 +5,8 @@ from dataclasses import dataclass, field
 
 from onebaton.views import RehearsalView
 
-#: How the names of these parts begin in stored rehearsals.
-NODE, SEED, UPGRADE = "one node of the new image", "seed from", "onedb upgrade of the copy"
-COPY, START, FSCK = "copy beside the", "start of the next oned", "onedb fsck --dry of the copy"
+#: The kinds of a rehearsal's parts, as they are stored.
+NODE, SEED, UPGRADE, COPY, START, FSCK = "node", "seed", "upgrade", "copy", "start", "fsck"
 #: By kind of step, the parts of a rehearsal that do the same work.
 _PARTS = {
     "provision": (NODE,),
@@ -42,10 +41,10 @@ class Durations:
 
     def _of_kind(self, kind: str) -> float | None:
         rehearsal, known_s = self.rehearsal, self.earlier.get(kind, TYPICAL_S.get(kind))
-        if rehearsal is None or not rehearsal.parts:
+        if rehearsal is None or not any(part.kind for part in rehearsal.parts):
             return known_s
         if names := _PARTS.get(kind):
-            parts = (p for name in names for p in rehearsal.parts if p.what.startswith(name))
+            parts = (p for name in names for p in rehearsal.parts if p.kind == name)
             return STEP_S + sum(part.seconds for part in parts)
         if kind == "cut-over" and rehearsal.way is not None:
             return max(known_s or 0.0, STEP_S + (rehearsal.outage_s(rehearsal.way) or 0.0))

@@ -178,7 +178,7 @@ class Rehearsal:
         if blockers:
             run_step(Destroy(blockers), ctx, situation.world, again=self.again)
         run_step(Provision((spec,)), ctx, situation.world, again=self.again)
-        self.watch.since(begin, duration.NODE)
+        self.watch.since(begin, "one node of the new image", duration.NODE)
         there = replace(situation.world, nodes=tuple(ctx.platform.nodes()))
         host = host_named(there, spec.name)
         self.isolate(host, source.host)
@@ -190,7 +190,7 @@ class Rehearsal:
             begin = ctx.clock.monotonic()
             seed = Seed(source.host.name, (spec.name,))
             run_step(seed, ctx, there, again=self.again)
-            self.watch.since(begin, f"{duration.SEED} {source.host.name}, without locks")
+            self.watch.since(begin, f"seed from {source.host.name}, without locks", duration.SEED)
         ctx.configure(host, SOLO_ID)
         return source, host
 
@@ -295,12 +295,12 @@ class Rehearsal:
         begin = ctx.clock.monotonic()
         ctx.reporter.progress("copying the database beside the replica")
         migrations.copy(host, timeout_s=ctx.timeouts.seed_s)
-        watch.since(begin, f"{duration.COPY} replica")
+        watch.since(begin, "copy beside the replica", duration.COPY)
         before = migrations.contents(host)
         ctx.reporter.progress("onedb upgrade of the copy")
         upgrade = migrations.upgrade(host, timeout_s=ONEDB_TIMEOUT_S)
         self._require_migrated(upgrade, view)
-        watch.note(duration.UPGRADE, upgrade.seconds)
+        watch.note("onedb upgrade of the copy", upgrade.seconds, duration.UPGRADE)
         after = migrations.contents(host)
         proof = failed or self._prove(host)
         view = replace(view, removed=migrations.list_removed(host))
@@ -341,7 +341,7 @@ class Rehearsal:
         fsck = self.migrations.fsck(host, timeout_s=ONEDB_TIMEOUT_S)
         if (errors := onedb_output.count_errors(fsck)) is None:
             raise self._onedb_failed("fsck", fsck)
-        self.watch.note(duration.FSCK, fsck.seconds)
+        self.watch.note("onedb fsck --dry of the copy", fsck.seconds, duration.FSCK)
         view = replace(view, fsck_errors=errors)
         if not errors:
             return view
@@ -427,7 +427,7 @@ class Rehearsal:
         ctx, migrations = self.ctx, self.migrations
         ctx.reporter.progress("starting the next oned on the copy, fenced off")
         start_s = migrations.start_fenced(host, outside=outside, timeout_s=ctx.timeouts.start_s)
-        self.watch.note(f"{duration.START}, fenced off", start_s)
+        self.watch.note("start of the next oned, fenced off", start_s, duration.START)
         begin = ctx.clock.monotonic()
         pools = migrations.read_pools(host, session_of(*ctx.credentials()), rows)
         self.watch.since(begin, f"{len(pools)} pools read")

@@ -340,12 +340,12 @@ class Stopwatch:
     ctx: StepContext
     parts: list[PartRow] = field(default_factory=list)
 
-    def note(self, what: str, seconds: float) -> None:
-        self.parts.append(PartRow(what, round(seconds, 2)))
+    def note(self, what: str, seconds: float, kind: str = "") -> None:
+        self.parts.append(PartRow(what, round(seconds, 2), kind=kind))
         self.ctx.reporter.note(f"{what}: {seconds:.1f} s")
 
-    def since(self, begin: float, what: str) -> None:
-        self.note(what, self.ctx.clock.monotonic() - begin)
+    def since(self, begin: float, what: str, kind: str = "") -> None:
+        self.note(what, self.ctx.clock.monotonic() - begin, kind)
 
 
 # Helpers for world_after
