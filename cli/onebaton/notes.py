@@ -8,8 +8,8 @@ from onebaton.operations.handover.model import KeptDrivers
 from onebaton.operations.record import RecoveryRecord, recovery_note
 from onebaton.options import MACHINES
 from onebaton.ports import Store
+from onebaton.rollout.desired import Replacement
 from onebaton.rollout.progress import PendingChanges, RolloutRecord, SwitchoverRecord
-from onebaton.rollout.situation import Replacement
 from onebaton.rollout.stage_progress import Progress
 from onebaton.state.journal import current_step
 from onebaton.state.lock import holder

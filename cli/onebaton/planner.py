@@ -5,11 +5,14 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 
 from onebaton.cutover import rules as cutover
+from onebaton.cutover.limits import METHODS
 from onebaton.cutover.rules import CUT_GATES, duration
 from onebaton.cutover.step import CutOver
 from onebaton.model.finding import refuse_if_any
 from onebaton.model.world import World
+from onebaton.rollout.desired import CutoverOptions, DesiredState, MethodName
 from onebaton.rollout.gates import ROLL_GATES, require_gates, same_schema_only
+from onebaton.rollout.observed import served_cutover
 from onebaton.rollout.plan import (
     Choice,
     Plan,
@@ -20,14 +23,7 @@ from onebaton.rollout.plan import (
     plan_steps,
 )
 from onebaton.rollout.progress import kept_generation
-from onebaton.rollout.situation import (
-    METHODS,
-    CutoverOptions,
-    DesiredState,
-    MethodName,
-    Situation,
-    served_cutover,
-)
+from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.retire import Swap
 

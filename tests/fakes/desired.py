@@ -7,7 +7,7 @@ from tests.fakes.simulated.machines import SCHEMA
 
 from onebaton.config.schema import Gates, OnedConfig
 from onebaton.model.image import Image, Schema
-from onebaton.rollout.situation import CutoverOptions, DesiredState, Strategy
+from onebaton.rollout.desired import CutoverOptions, DesiredState, Strategy
 from onebaton.views import RehearsalView, TableRow
 
 Method = Literal["auto", "stand-by", "plain"]

@@ -36,9 +36,9 @@ from onebaton.planner import PlanView
 from onebaton.report.kept import KeptRow
 from onebaton.report.status import ClonesView, CloneView, StatusView
 from onebaton.review.artefact import Artefact, HostsArtefact
+from onebaton.rollout.desired import Replacement
 from onebaton.rollout.notices import Notice
 from onebaton.rollout.progress import RolloutRecord, SwitchoverRecord
-from onebaton.rollout.situation import Replacement
 from onebaton.rollout.stage_progress import Progress
 from onebaton.state.journal import Entry
 from onebaton.state.lock import Owner

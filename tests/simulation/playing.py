@@ -20,7 +20,7 @@ from tests.simulation.schedules import FLAP_S, Fault, Schedule, draw_start_s
 from onebaton.errors import OnebatonError
 from onebaton.model.world import World
 from onebaton.model.zone import majority
-from onebaton.rollout.situation import DesiredState
+from onebaton.rollout.desired import DesiredState
 from onebaton.zone.observe import Observer
 
 #: How often the tool is run while faults fall, and at most after they were healed.

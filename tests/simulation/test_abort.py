@@ -10,7 +10,7 @@ from tests.fakes.simulated.cluster import TRAFFIC, SimulatedCluster, let_die, no
 from tests.fakes.simulated.tool import Tool, running_zone
 
 from onebaton.errors import OnebatonError
-from onebaton.rollout.situation import DesiredState
+from onebaton.rollout.desired import DesiredState
 
 
 def assert_old(cluster: SimulatedCluster, goal: DesiredState) -> None:

@@ -17,7 +17,7 @@ from onebaton.model.image import Schema
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
 from onebaton.node.seeding.seed_pipes import Dump, DumpFile
-from onebaton.rollout.situation import DesiredState
+from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.steps.step import Stopwatch
 
 PRODUCTION = ("192.0.2.11", "192.0.2.12")

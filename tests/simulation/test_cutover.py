@@ -31,7 +31,7 @@ from tests.fakes.simulated.tool import Tool
 from onebaton.errors import LockedError, OnebatonError
 from onebaton.model.image import Schema
 from onebaton.model.zone import RaftState, RaftStatus
-from onebaton.rollout.situation import DesiredState, MethodName
+from onebaton.rollout.desired import DesiredState, MethodName
 from onebaton.rollout.steps.step import Step
 
 #: How long a cut-over may take, and what an old or new server needs to start and to lead.

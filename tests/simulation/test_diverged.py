@@ -12,7 +12,7 @@ from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
 
 from onebaton.errors import RefusedError, UnavailableError
 from onebaton.model.facts import LogPosition
-from onebaton.rollout.situation import choose_source
+from onebaton.rollout.observed import choose_source
 
 SAME, NEW = desired(3, of=OLD), desired(3)
 FOLLOWER, LEADER, OTHER = ALL = ("z-a1", "z-a2", "z-a3")

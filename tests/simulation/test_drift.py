@@ -9,8 +9,8 @@ from tests.fakes.simulated.tool import OLD, Tool, running_zone
 
 from onebaton.health.drift import DriftInputs, DriftView, collect_drift_inputs, drift_view
 from onebaton.model.zone import RaftState
+from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.progress import PendingChanges, goal_of
-from onebaton.rollout.situation import DesiredState
 
 REST, GOAL = desired(3, of=OLD), desired(3)
 

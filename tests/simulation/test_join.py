@@ -12,7 +12,7 @@ import onebaton
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model.zone import RaftState
 from onebaton.node.service.service import ADMIT_AFTER_S
-from onebaton.rollout.situation import DesiredState
+from onebaton.rollout.desired import DesiredState
 
 #: All new servers run now, and none is listed.
 STARTED = "after start_waiting z-b3"

@@ -13,7 +13,7 @@ from tests.fakes.simulated.faults import TOOL, StormyCluster
 from tests.fakes.simulated.tool import Tool, assert_rolled, running_zone
 
 from onebaton.errors import RefusedError, UsageError
-from onebaton.rollout.situation import DesiredState
+from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.steps.step import Step
 
 

@@ -9,7 +9,7 @@ from tests.fakes.simulated.tool import Tool
 from onebaton.errors import RefusedError, StepFailedError, UnavailableError
 from onebaton.model.zone import Vip
 from onebaton.report.status import status_view
-from onebaton.rollout.situation import DesiredState
+from onebaton.rollout.desired import DesiredState
 
 LISTED = "after add_server z-b2"
 FAULTS = {

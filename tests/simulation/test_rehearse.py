@@ -19,7 +19,7 @@ from onebaton.model.facts import PremigrationStage
 from onebaton.model.image import Schema
 from onebaton.model.losses import AcceptedLosses
 from onebaton.model.node import NodeState, SshTarget
-from onebaton.rollout.situation import CutoverOptions, DesiredState
+from onebaton.rollout.desired import CutoverOptions, DesiredState
 from onebaton.rollout.steps.step import Stopwatch
 from onebaton.views import ObjectRow, RehearsalView
 

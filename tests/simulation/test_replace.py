@@ -10,8 +10,8 @@ from tests.fakes.simulated.tool import NEW, OLD, Tool, assert_rolled, running_zo
 
 from onebaton.errors import OnebatonError, ZoneRefusal
 from onebaton.report import kept
+from onebaton.rollout.desired import Replacement
 from onebaton.rollout.repair import begin_replacement
-from onebaton.rollout.situation import Replacement
 from onebaton.rollout.steps.retire import Retire
 from onebaton.rollout.steps.step import Step
 

@@ -12,8 +12,8 @@ from tests.fakes.simulated.tool import NEW, OLD, Tool, assert_rolled, running_zo
 
 from onebaton.errors import DeadlineError, OnebatonError, RefusedError
 from onebaton.planner import plan_roll
+from onebaton.rollout.desired import DesiredState, Strategy
 from onebaton.rollout.plan import Plan
-from onebaton.rollout.situation import DesiredState, Strategy
 from onebaton.rollout.steps.step import Step
 
 

@@ -10,7 +10,7 @@ from tests.fakes.simulated.single import Single
 from tests.fakes.simulated.tool import Tool
 
 from onebaton.errors import RefusedError, StepFailedError, UnavailableError
-from onebaton.rollout.situation import CutoverOptions
+from onebaton.rollout.desired import CutoverOptions
 
 SOLO_TO_THREE = Single()
 ONE_TO_ONE = Single(is_solo=False, size=1, changes_schema=False)

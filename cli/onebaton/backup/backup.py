@@ -27,7 +27,7 @@ from onebaton.node.database.mariadb import NodeDatabase
 from onebaton.node.frontend import SshFrontEnds
 from onebaton.node.seeding.seed import dump_script
 from onebaton.ports import Store
-from onebaton.rollout.situation import choose_source
+from onebaton.rollout.observed import choose_source
 from onebaton.rollout.steps.proof import write_once
 from onebaton.rollout.steps.step import StepContext, inventory_sources
 from onebaton.state.lock import machine_digest

@@ -29,7 +29,7 @@ from onebaton.model.world import World
 from onebaton.model.zone import Server, grpc_endpoint
 from onebaton.node.seeding.seed_pipes import Dump
 from onebaton.ports import Store
-from onebaton.rollout.situation import DesiredState
+from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.steps.provision import Provision
 from onebaton.rollout.steps.step import StepContext, Stopwatch, run_step
 from onebaton.state.store import Note

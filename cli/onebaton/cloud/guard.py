@@ -21,8 +21,10 @@ from onebaton.model.node import SshTarget
 from onebaton.model.survey import CloudSurvey, Logins
 from onebaton.model.world import Member, World
 from onebaton.ports import Clock
+from onebaton.rollout.desired import DesiredState
+from onebaton.rollout.observed import served_cutover, stage_of
 from onebaton.rollout.recorder import RunRecorder
-from onebaton.rollout.situation import DesiredState, Situation, served_cutover, stage_of
+from onebaton.rollout.situation import Situation
 from onebaton.rollout.stages import Itinerary
 from onebaton.rollout.steps.provision import Destroy, Provision, Seed
 from onebaton.rollout.steps.step import StepContext, inventory_sources, leader_of

@@ -4,9 +4,9 @@ from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, replace
 
+from onebaton.cutover.limits import STANDBY_OUTAGE_S
 from onebaton.errors import DeadlineError
 from onebaton.model.cutover import CutoverRecord
-from onebaton.rollout.situation import STANDBY_OUTAGE_S
 from onebaton.rollout.steps.proof import wait_write_through
 from onebaton.rollout.steps.step import StepContext, Timed
 

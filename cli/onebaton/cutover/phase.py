@@ -5,7 +5,7 @@ from enum import Enum
 
 from onebaton.model.cutover import CutoverRecord
 from onebaton.model.facts import FrontEndFacts, PremigrationStage
-from onebaton.rollout.situation import stage_of
+from onebaton.rollout.observed import stage_of
 
 
 class Phase(Enum):

@@ -13,7 +13,8 @@ from onebaton.model.facts import FrontEndFacts, PremigratedCopy, PremigrationSta
 from onebaton.model.node import SshTarget
 from onebaton.model.world import World
 from onebaton.model.zone import SOLO_ID, RaftState, Server, Zone, grpc_endpoint
-from onebaton.rollout.situation import Situation, stage_of
+from onebaton.rollout.observed import stage_of
+from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.admission import is_waiting_as, start_outside
 from onebaton.rollout.steps.proof import require_parity_after_catch_up, until_caught_up
 from onebaton.rollout.steps.step import (

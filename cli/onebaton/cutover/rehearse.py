@@ -18,6 +18,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 
 from onebaton.cutover import duration
+from onebaton.cutover.limits import allowed_outage_s
 from onebaton.cutover.rules import not_too_old, refuse_losses
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError
 from onebaton.model.cutover import ONEDB_TIMEOUT_S, OnedbRun
@@ -30,16 +31,12 @@ from onebaton.node.cutover.premigration import VERSIONS
 from onebaton.node.cutover.trial_copy import Migrations, PremigrationProof
 from onebaton.node.raft.raft_log import Contents
 from onebaton.ports import Store
+from onebaton.rollout.desired import CutoverOptions, DesiredState, MethodName
 from onebaton.rollout.federation_gates import refuse_shared_changes
 from onebaton.rollout.gates import large_enough, require_gates, same_schema
-from onebaton.rollout.situation import (
-    CutoverOptions,
-    DesiredState,
-    MethodName,
-    Situation,
-    allowed_outage_s,
-    identity,
-)
+from onebaton.rollout.observed import identity
+from onebaton.rollout.seeds import is_seeded
+from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.proof import ship_until_caught_up
 from onebaton.rollout.steps.provision import Destroy, Provision, Seed
 from onebaton.rollout.steps.step import StepContext, Stopwatch, desired_nodes, host_named, run_step
@@ -173,7 +170,7 @@ class Rehearsal:
         in_place = (node.spec for node in situation.world.nodes if node not in others)
         blockers = tuple(other.name for other in in_place if identity(other) != identity(spec))
         # A machine that is down is replaced, so its facts do not apply to the new one.
-        has_replica = situation.is_up(spec) and situation.is_seeded(spec)
+        has_replica = situation.is_up(spec) and is_seeded(situation, spec)
         begin = ctx.clock.monotonic()
         if blockers:
             run_step(Destroy(blockers), ctx, situation.world, again=self.again)

@@ -21,6 +21,7 @@ rules of a roll.
 
 from collections.abc import Collection, Iterator
 
+from onebaton.cutover.limits import METHODS, allowed_outage_s
 from onebaton.cutover.prepare import Hold, Prepare
 from onebaton.cutover.single import AssignVip, KeepHypervisor
 from onebaton.cutover.step import CutOver
@@ -29,10 +30,13 @@ from onebaton.model.facts import PremigrationStage, describe_bound
 from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.model.node import NodeSpec
 from onebaton.model.zone import OLDEST_RELEASE, version_key
+from onebaton.rollout.desired import MethodName
 from onebaton.rollout.federation_gates import refuse_shared_changes
 from onebaton.rollout.gates import Gate, no_kept_generation, not_older, schema_unknown
+from onebaton.rollout.observed import stage_of
 from onebaton.rollout.plan import Choice, Rule, destroy_blocking, provision, seed, source_name
-from onebaton.rollout.situation import METHODS, MethodName, Situation, allowed_outage_s, stage_of
+from onebaton.rollout.seeds import estimate_seed_s, find_log_window, is_seeded
+from onebaton.rollout.situation import Situation
 from onebaton.views import RehearsalView
 
 _UNITS = ((86400.0, "days"), (3600.0, "hours"), (60.0, "minutes"))
@@ -207,15 +211,15 @@ def downtime_within_limit(situation: Situation) -> Iterator[Finding]:
 def log_retention_suffices(situation: Situation) -> Iterator[Finding]:
     """The zone's log keeps what is written while copies are seeded and migrated."""
     settings, found = situation.world.settings, situation.desired.cut.rehearsal
-    budget = situation.log_window
+    budget = find_log_window(situation)
     if settings is None or budget is None or found is None or situation.method == "plain":
         return
-    if all(situation.is_prepared(spec) for spec in situation.targets):
+    if all(is_prepared(situation, spec) for spec in situation.targets):
         return
     rate = situation.world.records_per_second
     # The offline migration's estimate is mostly the migration of the whole database.
-    taken_s = situation.seed_s + (found.outage_s("plain") or 0.0)
-    if rate * situation.seed_s < budget <= rate * taken_s:
+    taken_s = estimate_seed_s(situation) + (found.outage_s("plain") or 0.0)
+    if rate * estimate_seed_s(situation) < budget <= rate * taken_s:
         yield Finding(
             "log-too-short",
             "the leader may delete records that the copies still need while they are migrated",
@@ -323,7 +327,7 @@ def seed_all(situation: Situation) -> Choice | None:
 def prepare(situation: Situation) -> Choice | None:
     if situation.method == "plain":
         return None
-    targets = tuple(spec.name for spec in situation.targets if not situation.is_prepared(spec))
+    targets = tuple(spec.name for spec in situation.targets if not is_prepared(situation, spec))
     if not targets:
         return None
     return (
@@ -335,7 +339,7 @@ def prepare(situation: Situation) -> Choice | None:
 
 def hold(situation: Situation) -> Choice | None:
     first = _first(situation)
-    if situation.method == "plain" or situation.is_held(first):
+    if situation.method == "plain" or is_held(situation, first):
         return None
     return (
         Hold(first.name, source_name(situation, first), _completed(situation, first.name)),
@@ -369,7 +373,7 @@ RUNBOOK: tuple[Rule, ...] = (
 
 
 def _first(situation: Situation) -> NodeSpec:
-    held = (spec for spec in situation.targets if situation.is_held(spec))
+    held = (spec for spec in situation.targets if is_held(situation, spec))
     return next(held, situation.targets[0])
 
 
@@ -384,3 +388,21 @@ def _completed(situation: Situation, first: str) -> tuple[str, ...]:
         and facts.premigrated.replica is not None
         and stage_of(facts) in (PremigrationStage.MIGRATED, PremigrationStage.HELD)
     )
+
+
+def is_prepared(situation: Situation, spec: NodeSpec) -> bool:
+    """Whether the node holds a copy that was pre-migrated and follows the zone."""
+    facts = situation.facts_of(spec)
+    if facts is None or stage_of(facts) not in (
+        PremigrationStage.MIGRATED,
+        PremigrationStage.HELD,
+    ):
+        return False
+    return facts.schema == situation.desired.image.schema and is_seeded(situation, spec)
+
+
+def is_held(situation: Situation, spec: NodeSpec) -> bool:
+    """Whether the next release runs on its migrated copy, unable to win an election."""
+    facts = situation.facts_of(spec)
+    held = facts is not None and facts.oned_active and stage_of(facts) is PremigrationStage.HELD
+    return held and is_prepared(situation, spec)

@@ -11,7 +11,7 @@ from onebaton.errors import DeadlineError, OnebatonError, StepFailedError
 from onebaton.model.cutover import SETTINGS
 from onebaton.model.facts import FrontEndFacts, PremigrationStage
 from onebaton.model.node import SshTarget
-from onebaton.rollout.situation import stage_of
+from onebaton.rollout.observed import stage_of
 from onebaton.rollout.steps.proof import require_parity_before_start
 
 

@@ -5,6 +5,7 @@ from functools import partial
 
 from onebaton.cutover.cut import Cut
 from onebaton.cutover.downtime import Downtime
+from onebaton.cutover.limits import allowed_outage_s
 from onebaton.cutover.method import CutMethod
 from onebaton.cutover.new_leader import NewLeader
 from onebaton.cutover.offline import OfflineCut
@@ -17,7 +18,8 @@ from onebaton.model.cutover import CutoverPhase, CutoverRecord, CutoverState
 from onebaton.model.facts import LogPosition
 from onebaton.model.world import World
 from onebaton.model.zone import Quorum, Server
-from onebaton.rollout.situation import MethodName, Situation, allowed_outage_s
+from onebaton.rollout.desired import MethodName
+from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.files import FileHandOver
 from onebaton.rollout.steps.proof import wait_one_vip_holder
 from onebaton.rollout.steps.step import (

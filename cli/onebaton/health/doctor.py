@@ -10,7 +10,8 @@ from onebaton.health import host_checks, hypervisor_checks, machine_checks, zone
 from onebaton.health.check import Check, Diagnosis, DoctorInputs, busy_members
 from onebaton.model.finding import Finding
 from onebaton.model.world import World
-from onebaton.rollout.situation import DesiredState, Situation
+from onebaton.rollout.desired import DesiredState
+from onebaton.rollout.situation import Situation
 
 
 @dataclass(frozen=True, slots=True)

@@ -23,6 +23,7 @@ from onebaton.model.world import Health
 from onebaton.model.zone import supports_grpc
 from onebaton.rollout import gates
 from onebaton.rollout.federation_gates import check_zones
+from onebaton.rollout.seeds import estimate_seed_s
 from onebaton.rollout.situation import Situation
 from onebaton.util.lists import name_some
 from onebaton.util.plural import plural
@@ -470,7 +471,7 @@ def log_window(case: DoctorInputs) -> Iterator[Finding]:
     yield from from_gate(gates.log_window(case.situation))
     yield from _settings_unseen(case)
     if settings := case.situation.world.settings:
-        rate, lasts_s = case.situation.world.records_per_second, case.situation.seed_s
+        rate, lasts_s = case.situation.world.records_per_second, estimate_seed_s(case.situation)
         yield seen(
             f"{rate:.1f} records/s for {lasts_s:.0f} s, LOG_RETENTION {settings.log_retention}"
         )

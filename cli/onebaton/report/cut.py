@@ -5,9 +5,9 @@ from collections.abc import Sequence
 from onebaton.model.world import World
 from onebaton.ports import Clock
 from onebaton.rollout.events import Event, Observed, StepBegun, Warned
+from onebaton.rollout.observed import served_cutover
 from onebaton.rollout.progress import kept_generation
 from onebaton.rollout.repair import SURVIVES_ONE
-from onebaton.rollout.situation import served_cutover
 from onebaton.rollout.steps.step import Timed
 from onebaton.util.plural import plural
 from onebaton.views import ClosingNote, DetailNote, StepRow

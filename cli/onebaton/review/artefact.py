@@ -16,7 +16,7 @@ from onebaton.model.finding import Verdict
 from onebaton.model.node import RecordedChange, StateIdentity
 from onebaton.options import HostRequest
 from onebaton.planner import PlanRow
-from onebaton.rollout.situation import MethodName
+from onebaton.rollout.desired import MethodName
 from onebaton.state.store import digest_of
 
 _STRICT = ConfigDict(strict=True, extra="forbid")

@@ -25,8 +25,10 @@ from onebaton.review.artefact import (
     Votes,
     Waypoint,
 )
+from onebaton.rollout.desired import DesiredState
+from onebaton.rollout.observed import schema_of
 from onebaton.rollout.plan import Plan
-from onebaton.rollout.situation import DesiredState, Situation, schema_of
+from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.provision import Destroy, Provision
 from onebaton.rollout.steps.retire import Swap

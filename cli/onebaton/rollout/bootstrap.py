@@ -14,6 +14,7 @@ from onebaton.model.image import short_name
 from onebaton.model.node import NodeState, SshTarget
 from onebaton.model.world import World
 from onebaton.model.zone import SOLO_ID, OnedSettings, Server
+from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.gates import (
     configured_role,
     enabled,
@@ -24,6 +25,7 @@ from onebaton.rollout.gates import (
     seeds_replaceable,
     strays,
 )
+from onebaton.rollout.observed import parked
 from onebaton.rollout.plan import (
     Choice,
     Plan,
@@ -36,7 +38,7 @@ from onebaton.rollout.plan import (
     provision,
     restart,
 )
-from onebaton.rollout.situation import DesiredState, Situation, parked
+from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.proof import wait_leads_alone
 from onebaton.rollout.steps.step import (
     Step,

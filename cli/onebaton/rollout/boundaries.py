@@ -20,11 +20,11 @@ from onebaton.errors import (
 )
 from onebaton.model.world import Health, World
 from onebaton.ports import Reporter
+from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.events import EventStream, Paused
 from onebaton.rollout.numbers import StepNumbers
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.runner import Clearance
-from onebaton.rollout.situation import DesiredState
 from onebaton.rollout.stage_progress import Progress, Soak, Waiting
 from onebaton.rollout.stages import CUT, WINDOW_STAGES, Itinerary, itinerary
 from onebaton.rollout.steps.step import StepContext

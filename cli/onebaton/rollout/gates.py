@@ -17,12 +17,9 @@ from onebaton.model.image import UNKNOWN_SCHEMA
 from onebaton.model.node import Node, NodeState, machine_of
 from onebaton.model.world import Comparison, Health, Member
 from onebaton.model.zone import version_key
-from onebaton.rollout.situation import (
-    Situation,
-    is_machine_gone,
-    is_stopped_and_masked,
-    parked,
-)
+from onebaton.rollout.observed import is_machine_gone, is_stopped_and_masked, parked
+from onebaton.rollout.seeds import estimate_seed_s, find_log_window, is_seeded
+from onebaton.rollout.situation import Situation
 from onebaton.util.plural import plural
 
 Gate = Callable[[Situation], Iterator[Finding]]
@@ -398,19 +395,19 @@ def bound_finding(name: str, objects: Collection[str]) -> Finding:
 
 def log_window(situation: Situation) -> Iterator[Finding]:
     """The leader keeps its log long enough: a seed needs every record that was written after it."""
-    settings, budget = situation.world.settings, situation.log_window
+    settings, budget = situation.world.settings, find_log_window(situation)
     seeded = (
-        situation.node_of(spec) is not None and situation.is_seeded(spec)
+        situation.node_of(spec) is not None and is_seeded(situation, spec)
         for spec in situation.targets
     )
     if settings is None or budget is None or all(seeded):
         return
-    expected = situation.world.records_per_second * situation.seed_s
+    expected = situation.world.records_per_second * estimate_seed_s(situation)
     if expected >= budget:
         yield Finding(
             "log-too-short",
             "the leader may delete records that new servers still need",
-            f"{situation.world.records_per_second:.1f} records/s for {situation.seed_s:.0f} s are "
+            f"{situation.world.records_per_second:.1f} records/s for {estimate_seed_s(situation):.0f} s are "
             f"{expected:.0f}, and LOG_RETENTION {settings.log_retention} leaves {budget:.0f}",
             "Retry under a lower write load, or raise LOG_RETENTION.",
         )
@@ -432,7 +429,7 @@ def seeds_replaceable(situation: Situation) -> Iterator[Finding]:
         spec = situation.target_of(member)
         if spec is None or member.facts is None or not member.facts.oned_active:
             continue
-        if not situation.is_up(spec) or situation.leader is None or situation.is_seeded(spec):
+        if not situation.is_up(spec) or situation.leader is None or is_seeded(situation, spec):
             continue
         if member.facts.database is None:
             yield Finding(

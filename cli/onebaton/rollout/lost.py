@@ -11,11 +11,12 @@ from dataclasses import replace
 from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.model.node import NodeState
 from onebaton.model.world import Member, World
+from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.gates import enabled, one_leader, quorum_holds
 from onebaton.rollout.plan import Choice, Plan, plan_steps
 from onebaton.rollout.progress import RolloutRecord, half_done
 from onebaton.rollout.repair import no_cutover_in_progress
-from onebaton.rollout.situation import DesiredState, Situation
+from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.retire import Discard, Fence
 
 

@@ -51,12 +51,10 @@ from onebaton.errors import RefusedError
 from onebaton.model.node import Node, NodeSpec
 from onebaton.model.world import Member, World
 from onebaton.model.zone import Quorum
-from onebaton.rollout.situation import (
-    DesiredState,
-    Situation,
-    is_machine_gone,
-    is_stopped_and_masked,
-)
+from onebaton.rollout.desired import DesiredState
+from onebaton.rollout.observed import is_machine_gone, is_stopped_and_masked
+from onebaton.rollout.seeds import is_seeded
+from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.join import Join, ResetElectionTimeout, Restart
 from onebaton.rollout.steps.provision import Destroy, Provision, Seed
@@ -133,7 +131,7 @@ def provision(situation: Situation, specs: tuple[NodeSpec, ...], why: str) -> Ch
 
 
 def seed(situation: Situation, specs: tuple[NodeSpec, ...]) -> Choice | None:
-    targets = tuple(spec.name for spec in specs if not situation.is_seeded(spec))
+    targets = tuple(spec.name for spec in specs if not is_seeded(situation, spec))
     source = situation.source
     if not targets or source is None:
         return None
@@ -419,5 +417,5 @@ def _join(situation: Situation, spec: NodeSpec, why: str) -> Choice:
         why += "; the first is known to all later ones, so it is the one to lead"
     later = tuple(s for s in situation.waiting if s != spec)
     # After an interrupted join, the later nodes may be missing or not seeded yet.
-    together = all(situation.is_seeded(s) for s in later)
+    together = all(is_seeded(situation, s) for s in later)
     return Join(spec.name, preferred, source, later, together), why

@@ -13,7 +13,8 @@ from onebaton.model.finding import Finding
 from onebaton.model.image import short_name
 from onebaton.model.node import Node, NodeState, SshTarget, machine_of, name_build, node_at
 from onebaton.model.world import World
-from onebaton.rollout.situation import DesiredState, Replacement, Strategy, served_cutover
+from onebaton.rollout.desired import DesiredState, Replacement, Strategy
+from onebaton.rollout.observed import served_cutover
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,6 +13,7 @@ from onebaton.errors import RefusedError, UsageError
 from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.model.node import NodeSpec, NodeState
 from onebaton.model.world import Member, World
+from onebaton.rollout.desired import DesiredState, Replacement
 from onebaton.rollout.gates import (
     enabled,
     large_enough,
@@ -27,6 +28,7 @@ from onebaton.rollout.gates import (
     quorum_holds,
     require_gates,
 )
+from onebaton.rollout.observed import answers, is_stopped_and_masked, parked, served_cutover
 from onebaton.rollout.plan import (
     Choice,
     Plan,
@@ -43,16 +45,8 @@ from onebaton.rollout.plan import (
     restore,
 )
 from onebaton.rollout.progress import nodes_of
-from onebaton.rollout.situation import (
-    DesiredState,
-    Replacement,
-    Situation,
-    answers,
-    is_stopped_and_masked,
-    parked,
-    served_cutover,
-    shares_secrets_and_schema,
-)
+from onebaton.rollout.seeds import is_in_log_window, shares_secrets_and_schema
+from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.join import Restart
 from onebaton.rollout.steps.provision import Seed
 from onebaton.rollout.steps.retire import Fence, Park, Retire
@@ -304,7 +298,9 @@ def bring_back(situation: Situation, member: Member, *, preferred: bool) -> Choi
     own, source = member.facts, situation.copy_source_for(member)
     if own is None or source is None or source.facts is None:
         return None
-    good = shares_secrets_and_schema(own, source.facts) and situation.is_in_log_window(own.database)
+    good = shares_secrets_and_schema(own, source.facts) and is_in_log_window(
+        situation, own.database
+    )
     if not own.oned_active and not good:
         return (
             Seed(source.host.name, (member.host.name,)),

@@ -8,212 +8,24 @@
   finalized or rolled back. Its machines are neither desired nor leftovers.
 """
 
-from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Literal
 
-from onebaton.config.schema import Gates, OnedConfig
-from onebaton.errors import RefusedError
-from onebaton.model.cutover import CutoverRecord, CutoverState
-from onebaton.model.facts import FrontEndFacts, LogPosition, PremigrationStage
-from onebaton.model.image import UNKNOWN_SCHEMA, Image, Schema
-from onebaton.model.losses import NO_LOSSES, AcceptedLosses
-from onebaton.model.node import Node, NodeSpec, NodeState, name_build, node_at
+from onebaton.model.facts import FrontEndFacts
+from onebaton.model.image import UNKNOWN_SCHEMA, Schema
+from onebaton.model.node import Node, NodeSpec, NodeState, node_at
 from onebaton.model.world import Health, Member, World
-from onebaton.model.zone import Quorum, RaftState, Server, xmlrpc_endpoint
-from onebaton.views import RehearsalView
-
-Strategy = Literal["surge", "one-by-one", "swap"]
-MethodName = Literal["stand-by", "plain"]
-METHODS: dict[MethodName, str] = {
-    "stand-by": "with the held stand-by",
-    "plain": "by offline migration",
-}
-
-#: Downtime limit with a stand-by: the cut takes about three seconds unless something hangs.
-STANDBY_OUTAGE_S = 60.0
-
-
-def allowed_outage_s(max_outage_s: float, method: MethodName, deadline_factor: float) -> float:
-    """The downtime after which a cut is rolled back; never more than the operator allows."""
-    hangs_after_s = STANDBY_OUTAGE_S * deadline_factor
-    return min(max_outage_s, hangs_after_s) if method == "stand-by" else max_outage_s
-
-
-#: How long seeding may take: SEED_S seconds, and one more for each SEED_BYTES_S bytes of database.
-#: That is a third of the speed measured on two cores (414 MB dumped in 3 s, restored in 9 s).
-SEED_S, SEED_BYTES_S = 60.0, 10 << 20
-
-
-def seeding_s(database_bytes: int) -> float:
-    return SEED_S + database_bytes / SEED_BYTES_S
-
-
-# The desired state
-
-
-@dataclass(frozen=True, slots=True)
-class CutoverOptions:
-    """Options for a schema change.
-
-    :param method: ``auto`` uses the stand-by if the rehearsal proved it, else an offline migration.
-    :param max_outage_s: a cut-over with a longer estimated downtime is refused.
-    :param rehearsal: the newest one of this image.
-    :param rehearsal_age_s: seconds since it began.
-    """
-
-    method: Literal["auto", "stand-by", "plain"] = "auto"
-    max_outage_s: float = 900.0
-    rehearsal_max_age_s: float = 7 * 86400.0
-    rehearsal: RehearsalView | None = None
-    rehearsal_age_s: float = 0.0
-    accepted: AcceptedLosses = NO_LOSSES
-    deadline_factor: float = 1.0
-
-
-@dataclass(frozen=True, slots=True)
-class Replacement:
-    """A machine to replace; ``instance`` distinguishes it from the new one (empty if vanished)."""
-
-    name: str
-    address: str
-    instance: str
-    image_digest: str
-    revision: int = 0
-
-
-@dataclass(frozen=True)
-class DesiredState:
-    """A zone of ``size`` servers, all on one image.
-
-    :param zone: name of the zone; names of its nodes begin with it.
-    :param slots: addresses of each generation, ``a`` and ``b``: while one serves, the other is
-        free for the next.
-    :param preferred_timeout_ms: election timeout of the server that is to lead next.
-    :param replacement: a machine that counts as old, whatever it runs.
-    :param given_up: the build that an aborted swap leaves; empty otherwise. Its machines
-        are swapped even if they are unhealthy.
-    :param revoked: why the image must not be used any more; empty if it may.
-    :param syncs_hypervisors: their drivers are updated at the end of a rollout.
-    """
-
-    zone: str
-    size: int
-    strategy: Strategy
-    image: Image
-    slots: Mapping[str, tuple[str, ...]]
-    gates: Gates
-    oned: OnedConfig
-    preferred_timeout_ms: int
-    port: int = 2633
-    cut: CutoverOptions = CutoverOptions()
-    replacement: Replacement | None = None
-    revoked: str = ""
-    given_up: str = ""
-    syncs_hypervisors: bool = False
-    has_web_interface: bool = False
-    role: str = "standalone"
-    revision: int = 0
-
-    @property
-    def build(self) -> str:
-        return name_build(self.image.digest, self.revision)
-
-    def replaces(self, node: Node | None, address: str = "") -> bool:
-        """Whether this is the machine to replace; ``address`` decides if the node is gone."""
-        replacement = self.replacement
-        if replacement is None or node is None:
-            return replacement is not None and address == replacement.address
-        return (node.spec.address, node.instance) == (replacement.address, replacement.instance)
-
-    def names(self, server: Server) -> bool:
-        """Whether a server has the name and address of a node of this cluster, at any size."""
-        return any(
-            (server.name, server.address) == (f"{self.zone}-{slot}{i}", address)
-            for slot, addresses in self.slots.items()
-            for i, address in enumerate(addresses, start=1)
-        )
-
-    def specs(self, slot: str) -> tuple[NodeSpec, ...]:
-        """The desired nodes if this slot is used: ``zone-a1`` at its first address, and so on."""
-        return self._specs[slot]
-
-    @cached_property
-    def _specs(self) -> dict[str, tuple[NodeSpec, ...]]:
-        name, digest = self.image.name, self.image.digest
-        return {
-            slot: tuple(
-                NodeSpec(f"{self.zone}-{slot}{i}", address, name, digest, slot, self.revision)
-                for i, address in enumerate(addresses[: self.size], start=1)
-            )
-            for slot, addresses in self.slots.items()
-        }
-
-    def endpoint(self, address: str) -> str:
-        return xmlrpc_endpoint(address, self.port)
-
-
-# Facts about one member or machine, independent of the desired state
-
-
-def stage_of(facts: FrontEndFacts) -> PremigrationStage | None:
-    return facts.premigrated.stage if facts.premigrated is not None else None
-
-
-def answers(member: Member) -> bool:
-    """Whether its ``oned`` answers, and as a member of the zone."""
-    return member.raft is not None and (member.is_leader or member.raft.state is not RaftState.SOLO)
-
-
-def is_stopped_and_masked(member: Member) -> bool:
-    """Whether the server was observed stopped and masked, so that it cannot start by itself."""
-    facts = member.facts
-    stopped = facts is not None and not facts.oned_active and facts.oned_masked
-    return stopped and member.raft is None
-
-
-def parked(member: Member) -> bool:
-    """Whether an operator took the server out of service, as recorded on its machine."""
-    return member.facts is not None and member.facts.parked_at is not None
-
-
-def choose_source(world: World) -> Member:
-    if world.solo is not None:
-        raise RefusedError(
-            "a front-end without Raft has no log, which backups and clones need",
-            resolution="Use `onedb backup` there until `onebaton rollout` has replaced it.",
-        )
-    healthy = (m for m in world.members if m.health is Health.HEALTHY and m.facts is not None)
-    able = [m for m in healthy if m.passed_over is None]
-    if not able:
-        raise RefusedError(
-            "no server can be copied from",
-            resolution="See `onebaton status`: a healthy server is needed, preferably a follower.",
-        )
-    return min(able, key=lambda member: (member.is_leader, member.server.id))
-
-
-def is_machine_gone(member: Member) -> bool:
-    """Whether the platform has no machine for it any more, and nothing answers at its address."""
-    there = member.node is not None and member.node.state is not NodeState.VANISHED
-    return not there and member.facts is None and member.raft is None
-
-
-def identity(spec: NodeSpec) -> tuple[str, str, str]:
-    """What two specs of the same node have in common, even if its image was renamed."""
-    return spec.name, spec.address, spec.build
-
-
-def served_cutover(world: World) -> CutoverRecord | None:
-    """The last cut-over, if its new generation serves and the old one is still kept."""
-    record = world.last_cutover
-    return record if record is not None and record.state is CutoverState.SERVED else None
-
-
-def schema_of(world: World) -> Schema | None:
-    seen = (m.facts.schema for m in world.leader_first if m.facts is not None)
-    return next((schema for schema in seen if schema is not None), None)
+from onebaton.model.zone import Quorum, RaftState
+from onebaton.rollout.desired import DesiredState, MethodName
+from onebaton.rollout.observed import (
+    answers,
+    identity,
+    is_machine_gone,
+    is_stopped_and_masked,
+    parked,
+    schema_of,
+    served_cutover,
+)
 
 
 @dataclass(frozen=True)
@@ -496,7 +308,7 @@ class Situation:
         """Whether an old member has to leave before the next join (strategy ``one-by-one``)."""
         return self.desired.strategy == "one-by-one" and len(self.world.members) > self.desired.size
 
-    # Seeds
+    # Sources of copies
 
     @cached_property
     def source(self) -> Member | None:
@@ -509,84 +321,3 @@ class Situation:
         sound = (m for m in in_sync if m.comparison is None or m.comparison.is_equal)
         others = (m for m in sound if m is not member)
         return min(others, key=lambda m: m.is_leader, default=None)
-
-    @cached_property
-    def seed_s(self) -> float:
-        facts = self.source.facts if self.source is not None else None
-        return seeding_s(facts.database_bytes if facts is not None else 0)
-
-    @cached_property
-    def log_window(self) -> float | None:
-        """How many log records a seed may lack; ``None`` if the zone's settings are unknown."""
-        settings = self.world.settings
-        if settings is None:
-            return None
-        return self.desired.gates.log_window_share * settings.log_retention
-
-    def is_in_log_window(self, position: LogPosition | None) -> bool:
-        """Whether the leader still has every record that a database lacks, with room to spare.
-
-        Never true for a database that may have skipped a record: the log cannot repair that.
-        """
-        leader = self.leader
-        if position is None or leader is None or leader.raft is None:
-            return False
-        if position.passed_over is not None:
-            return False
-        behind = leader.raft.log_index - position.last_applied
-        return self.log_window is None or behind < self.log_window
-
-    def is_seeded(self, spec: NodeSpec) -> bool:
-        """Whether a node's database and secrets can be used, judged by their content."""
-        facts, source = self.facts_of(spec), self.source
-        if facts is None or source is None or source.facts is None:
-            return False
-        if facts.premigrated is not None and self.member_of(spec) is None:
-            return self.needs_cut_over and self._has_replica(facts)
-        return shares_secrets_and_schema(facts, source.facts) and self._is_good(facts.database)
-
-    def _is_good(self, position: LogPosition | None) -> bool:
-        """Whether the log can complete a database, without records from before the last cut-over.
-
-        Those were written for the old schema, and must not be replayed on the new one.
-        """
-        last_cutover = self.world.last_cutover
-        cut_index = (
-            last_cutover.cut_index if last_cutover is not None and not self.cutting else None
-        )
-        whole = cut_index is None or (position is not None and position.last_applied >= cut_index)
-        return whole and self.is_in_log_window(position)
-
-    def _has_replica(self, facts: FrontEndFacts) -> bool:
-        """Whether the node holds a copy with the old schema that the log can still complete.
-
-        Secrets are ignored: migrators may add files there (docs/opennebula.md, "Migrators").
-        """
-        if (
-            self.method == "plain"
-            or facts.premigrated is None
-            or stage_of(facts) is PremigrationStage.RELEASED
-        ):
-            return False
-        return self._is_good(facts.premigrated.replica)
-
-    def is_prepared(self, spec: NodeSpec) -> bool:
-        """Whether the node holds a copy that was pre-migrated and follows the zone."""
-        facts = self.facts_of(spec)
-        if facts is None or stage_of(facts) not in (
-            PremigrationStage.MIGRATED,
-            PremigrationStage.HELD,
-        ):
-            return False
-        return facts.schema == self.desired.image.schema and self.is_seeded(spec)
-
-    def is_held(self, spec: NodeSpec) -> bool:
-        """Whether the next release runs on its migrated copy, unable to win an election."""
-        facts = self.facts_of(spec)
-        held = facts is not None and facts.oned_active and stage_of(facts) is PremigrationStage.HELD
-        return held and self.is_prepared(spec)
-
-
-def shares_secrets_and_schema(facts: FrontEndFacts, source: FrontEndFacts) -> bool:
-    known = facts.secret_digest is not None and facts.secret_digest == source.secret_digest
-    return known and facts.schema == source.schema

@@ -23,8 +23,8 @@ from dataclasses import dataclass
 from onebaton.config.schema import Stage
 from onebaton.model.cutover import CutoverState
 from onebaton.model.world import Health, Member, World
+from onebaton.rollout.observed import is_stopped_and_masked
 from onebaton.rollout.plan import Plan
-from onebaton.rollout.situation import is_stopped_and_masked
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.join import Join
 from onebaton.rollout.steps.provision import Provision, Seed

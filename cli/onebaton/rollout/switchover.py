@@ -15,7 +15,9 @@ from onebaton.errors import RefusedError
 from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.model.world import Member, World
 from onebaton.rollout import gates
+from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.gates import require_gates
+from onebaton.rollout.observed import answers, is_stopped_and_masked, parked
 from onebaton.rollout.plan import (
     Choice,
     Plan,
@@ -27,13 +29,7 @@ from onebaton.rollout.plan import (
 )
 from onebaton.rollout.progress import PendingChanges, SwitchoverRecord
 from onebaton.rollout.repair import SURVIVES_ONE, bring_back, next_in_parking, plan_park
-from onebaton.rollout.situation import (
-    DesiredState,
-    Situation,
-    answers,
-    is_stopped_and_masked,
-    parked,
-)
+from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.join import Restart
 
 #: These concern the desired image and new nodes, which a switchover does not use.

@@ -10,9 +10,9 @@ from onebaton.hypervisors.record import Records
 from onebaton.model.world import World
 from onebaton.report.status import describe_abort
 from onebaton.rollout import repair
+from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.progress import goal_of, half_done, kept_generation
-from onebaton.rollout.situation import DesiredState
 from onebaton.usecases.change import begin_change, make_step_context
 from onebaton.usecases.observation import observe
 from onebaton.usecases.target import Target, find_present_image

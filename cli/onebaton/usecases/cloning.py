@@ -22,7 +22,7 @@ from onebaton.model.world import World
 from onebaton.node.seeding.seed_pipes import Dump, DumpFile
 from onebaton.platform.factory import KNOWN_HOSTS
 from onebaton.report.status import CloneView, clone_row
-from onebaton.rollout.situation import choose_source
+from onebaton.rollout.observed import choose_source
 from onebaton.rollout.steps.step import Stopwatch
 from onebaton.usecases.backup import choose_backup
 from onebaton.usecases.bake import bake_while_locked

@@ -19,7 +19,8 @@ from onebaton.node.access.answers import query_each
 from onebaton.node.config.configuration import unread
 from onebaton.node.config.oned_conf import hook_of
 from onebaton.operations.model import Origin
-from onebaton.rollout.situation import DesiredState, Situation
+from onebaton.rollout.desired import DesiredState
+from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.step import desired_nodes, leader_of
 from onebaton.usecases.host_run import observe_hosts
 from onebaton.usecases.observation import observe, survey_cloud, survey_zones

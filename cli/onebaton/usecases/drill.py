@@ -10,7 +10,7 @@ from onebaton.errors import OnebatonError, StepFailedError, UnavailableError
 from onebaton.model.world import World
 from onebaton.node.database.mariadb import NodeDatabase
 from onebaton.node.raft import raft_log
-from onebaton.rollout.situation import choose_source
+from onebaton.rollout.observed import choose_source
 from onebaton.rollout.steps.proof import require_parity_after_catch_up
 from onebaton.templates import moment
 from onebaton.usecases.backup import choose_backup, note_backup

@@ -10,8 +10,8 @@ from onebaton.model.facts import Undecided
 from onebaton.model.losses import offer_losses
 from onebaton.model.node import Node
 from onebaton.model.world import World
+from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.plan import plan_restarts
-from onebaton.rollout.situation import DesiredState
 from onebaton.usecases.change import Change
 from onebaton.usecases.doctor import find_undecided
 

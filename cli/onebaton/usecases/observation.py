@@ -14,7 +14,7 @@ from onebaton.model.node import NodeState, SshTarget, machine_of
 from onebaton.model.survey import CloudSurvey, Logins
 from onebaton.model.world import World
 from onebaton.model.zone import SOLO_ID, Server
-from onebaton.rollout.situation import is_stopped_and_masked, parked
+from onebaton.rollout.observed import is_stopped_and_masked, parked
 from onebaton.zone.observe import CATCH_UP_S, ROUND_S, Observer, observe_nodes
 
 #: Seconds over which the log's growth is measured for a plan's forecast.

@@ -5,8 +5,8 @@ from dataclasses import replace
 from onebaton.context import Context
 from onebaton.errors import UsageError
 from onebaton.model.world import World
+from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.repair import find_member, plan_park, plan_unpark
-from onebaton.rollout.situation import DesiredState
 from onebaton.rollout.switchover import Switchover
 from onebaton.usecases.change import Change, begin_change
 from onebaton.usecases.observation import observe

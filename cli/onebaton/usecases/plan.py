@@ -27,9 +27,10 @@ from onebaton.planner import PlanView, describe_roll, plan_roll
 from onebaton.review.artefact import Artefact, PlanOptions
 from onebaton.review.compose import compose, first_nodes
 from onebaton.review.settings import settings_of
+from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.numbers import StepNumbers
 from onebaton.rollout.plan import Plan
-from onebaton.rollout.situation import DesiredState, Situation
+from onebaton.rollout.situation import Situation
 from onebaton.rollout.stages import WINDOW_STAGES, Itinerary, itinerary
 from onebaton.rollout.steps.step import leader_of
 from onebaton.state.secrets import resolve, withhold_secret_env

@@ -12,7 +12,7 @@ from onebaton.review import plan_file
 from onebaton.review.artefact import Artefact, WrittenPlan
 from onebaton.review.comment import plan_comment, refusal_comment, rollback_comment
 from onebaton.rollback.downgrade.chain import Chain
-from onebaton.rollout.situation import schema_of
+from onebaton.rollout.observed import schema_of
 from onebaton.usecases.bake import bake
 from onebaton.usecases.losses import suggesting_settings
 from onebaton.usecases.observation import observe

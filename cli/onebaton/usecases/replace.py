@@ -8,10 +8,10 @@ from onebaton.context import Context
 from onebaton.errors import RefusedError
 from onebaton.model.federation import warn_of_repeated_deletion
 from onebaton.model.world import Health, World
+from onebaton.rollout.desired import DesiredState, Replacement
 from onebaton.rollout.lost import is_left_to_rollout, plan_removal
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.repair import begin_replacement, find_member, plan_replace, size_of
-from onebaton.rollout.situation import DesiredState, Replacement
 from onebaton.rollout.steps.provision import Destroy
 from onebaton.rollout.steps.retire import Discard, Fence
 from onebaton.rollout.steps.step import AGAIN

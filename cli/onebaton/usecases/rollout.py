@@ -21,10 +21,10 @@ from onebaton.review.artefact import RollbackArtefact
 from onebaton.review.guard import PlanGuard
 from onebaton.rollout.boundaries import StageBoundaries
 from onebaton.rollout.notices import Notice, Notify
+from onebaton.rollout.observed import served_cutover
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.progress import goal_of
 from onebaton.rollout.runner import Runner
-from onebaton.rollout.situation import served_cutover
 from onebaton.rollout.stage_progress import Approval, is_unfinished
 from onebaton.rollout.stages import Itinerary
 from onebaton.usecases.change import Change, begin_change, make_step_context

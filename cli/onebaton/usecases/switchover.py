@@ -7,9 +7,11 @@ from onebaton.context import Context
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model.world import World
 from onebaton.operations.recovery import StrandedError
+from onebaton.rollout.desired import DesiredState
+from onebaton.rollout.observed import is_stopped_and_masked, parked
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.repair import find_member
-from onebaton.rollout.situation import DesiredState, is_stopped_and_masked, parked
+from onebaton.rollout.seeds import is_in_log_window
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.switchover import Switchover, begin_switchover, plan_switchover
 from onebaton.usecases.change import Change, begin_change, make_step_context
@@ -96,5 +98,5 @@ def _verify_earlier_hand_over(context: Context, situation: Switchover) -> None:
     if old is None or old.facts is None or leader is None or parked(old):
         return
     position = old.facts.database and replace(old.facts.database, passed_over=None)
-    if is_stopped_and_masked(old) and situation.is_in_log_window(position):
+    if is_stopped_and_masked(old) and is_in_log_window(situation, position):
         HandOver(old.server, leader.host.name).verify(make_step_context(context), situation.world)

@@ -15,7 +15,7 @@ from onebaton.image.inputs import list_inputs
 from onebaton.model.cutover import CutoverState
 from onebaton.model.image import UNKNOWN_SCHEMA, Image, short_name
 from onebaton.model.world import World
-from onebaton.rollout.situation import CutoverOptions, DesiredState
+from onebaton.rollout.desired import CutoverOptions, DesiredState
 from onebaton.usecases.revision import Revisions
 from onebaton.util.lists import list_changes
 

@@ -16,8 +16,8 @@ from onebaton.model.world import World
 from onebaton.planner import plan_roll
 from onebaton.review.artefact import Artefact, PlanOptions
 from onebaton.review.compose import compose
+from onebaton.rollout.desired import Strategy
 from onebaton.rollout.plan import Plan
-from onebaton.rollout.situation import Strategy
 from onebaton.views import TableRow
 
 SETTINGS = {"rollout.strategy": "1", "zone.name": "2"}

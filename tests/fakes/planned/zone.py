@@ -33,7 +33,7 @@ from onebaton.model.world import Comparison, Health, Member, World
 from onebaton.model.zone import OnedSettings, RaftState, RaftStatus, Server, Zone, majority
 from onebaton.rollback.step import RollBack
 from onebaton.rollout.bootstrap import BootstrapFirstServer
-from onebaton.rollout.situation import DesiredState
+from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.join import Join, ResetElectionTimeout, Restart
 from onebaton.rollout.steps.provision import Destroy, Provision, Seed

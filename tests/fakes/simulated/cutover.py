@@ -12,7 +12,7 @@ from tests.fakes.simulated.tool import Tool, running_zone
 from onebaton.errors import OnebatonError
 from onebaton.model.cutover import CutoverPhase
 from onebaton.model.image import Schema
-from onebaton.rollout.situation import CutoverOptions, DesiredState, MethodName
+from onebaton.rollout.desired import CutoverOptions, DesiredState, MethodName
 
 NEXT_SCHEMA = Schema("7.4.0", "7.4.0")
 NEXT = image("7.4.0", schema=NEXT_SCHEMA)

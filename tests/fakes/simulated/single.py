@@ -12,7 +12,7 @@ from tests.fakes.simulated.tool import NEW, OLD, running_zone
 from onebaton.model.cutover import CutoverPhase
 from onebaton.model.node import SshTarget
 from onebaton.model.zone import SOLO_ID
-from onebaton.rollout.situation import CutoverOptions, DesiredState, MethodName
+from onebaton.rollout.desired import CutoverOptions, DesiredState, MethodName
 
 
 @dataclass(frozen=True)

@@ -36,8 +36,8 @@ from onebaton.model.world import World
 from onebaton.options import HostRequest, Options
 from onebaton.report import kept
 from onebaton.rollout import signals
+from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.events import StepBegun
-from onebaton.rollout.situation import DesiredState
 from onebaton.rollout.steps.step import Step, StepContext
 from onebaton.usecases import change, observation
 from onebaton.views import ReportView

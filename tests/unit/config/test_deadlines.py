@@ -6,8 +6,8 @@ import pytest
 from tests.fakes.cluster_config import cluster_config
 
 from onebaton.config.schema import Timeouts
+from onebaton.cutover.limits import allowed_outage_s
 from onebaton.review.settings import changed_settings, settings_of
-from onebaton.rollout.situation import allowed_outage_s
 
 EMULATED = {"kind": "kvm", "hosts": ["qemu:///system"], "emulated": True}
 

@@ -7,7 +7,7 @@ import pytest
 from onebaton.cutover import rehearse
 from onebaton.cutover.rules import refuse_losses
 from onebaton.node.raft.raft_log import Contents
-from onebaton.rollout.situation import CutoverOptions
+from onebaton.rollout.desired import CutoverOptions
 from onebaton.views import RehearsalView
 
 

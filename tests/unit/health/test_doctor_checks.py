@@ -31,9 +31,10 @@ from onebaton.model.survey import CloudSurvey, DriverUser
 from onebaton.model.world import Health
 from onebaton.model.zone import RaftState, Transient, Transients
 from onebaton.planner import plan_roll
+from onebaton.rollout.desired import CutoverOptions, Replacement
 from onebaton.rollout.gates import GATES, same_schema
 from onebaton.rollout.progress import AT_REST, PendingChanges
-from onebaton.rollout.situation import CutoverOptions, Replacement, Situation
+from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.join import Join
 from onebaton.views import TableRow
 

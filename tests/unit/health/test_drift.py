@@ -21,8 +21,8 @@ from onebaton.model.world import Health
 from onebaton.model.zone import RaftState
 from onebaton.node.inspection.facts import NodeConfiguration
 from onebaton.planner import plan_roll
+from onebaton.rollout.desired import DesiredState, Replacement
 from onebaton.rollout.progress import AT_REST, PendingChanges, goal_of
-from onebaton.rollout.situation import DesiredState, Replacement
 from onebaton.rollout.steps.provision import Destroy, Provision
 
 OLD = image("6.10.0")

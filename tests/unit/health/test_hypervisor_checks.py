@@ -18,7 +18,8 @@ from onebaton.model.facts import Unknown
 from onebaton.model.finding import Verdict
 from onebaton.model.losses import AcceptedLosses
 from onebaton.model.survey import CloudSurvey, DriverUser, HostSoftware
-from onebaton.rollout.situation import CutoverOptions, Situation
+from onebaton.rollout.desired import CutoverOptions
+from onebaton.rollout.situation import Situation
 
 OK, W, B, U = Verdict.OK, Verdict.WARNING, Verdict.BLOCKER, Verdict.UNKNOWN
 DRIVERS = hypervisor_checks.removed_drivers

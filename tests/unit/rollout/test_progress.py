@@ -14,6 +14,7 @@ from onebaton.model.world import World
 from onebaton.model.zone import Vip
 from onebaton.planner import plan_roll
 from onebaton.report.status import describe_abort, status_view
+from onebaton.rollout.desired import DesiredState, Replacement
 from onebaton.rollout.progress import (
     PendingChanges,
     RolloutRecord,
@@ -22,7 +23,6 @@ from onebaton.rollout.progress import (
     half_done,
 )
 from onebaton.rollout.repair import find_former, plan_abort, plan_swap_back
-from onebaton.rollout.situation import DesiredState, Replacement
 
 GOAL = goal_of(desired(3), 1.5)
 OTHER = desired(3, of=image("6.10.6"))

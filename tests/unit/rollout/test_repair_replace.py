@@ -13,11 +13,11 @@ from tests.fakes.planned.zone import Lab, zone
 from onebaton.errors import RefusedError, UsageError
 from onebaton.model.node import NodeState
 from onebaton.planner import plan_roll
+from onebaton.rollout.desired import DesiredState, Replacement
 from onebaton.rollout.lost import plan_removal
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.progress import goal_of
 from onebaton.rollout.repair import begin_replacement, plan_park, plan_replace, size_of
-from onebaton.rollout.situation import DesiredState, Replacement
 
 GOAL = desired(3, of=image("6.10.0"))
 relaxed = settings(

@@ -16,8 +16,8 @@ from onebaton.image.catalogue import Catalogue, ImageRow, plan_pruning
 from onebaton.model.image import Image, Schema
 from onebaton.model.node import NodeSpec
 from onebaton.options import Options
+from onebaton.rollout.desired import Replacement
 from onebaton.rollout.progress import RolloutRecord
-from onebaton.rollout.situation import Replacement
 from onebaton.usecases import images
 
 

@@ -9,7 +9,8 @@ from onebaton.model.image import short_name
 from onebaton.model.node import NodeSpec
 from onebaton.model.world import Member, World
 from onebaton.model.zone import RaftState, Server, majority
-from onebaton.rollout.situation import Situation, is_stopped_and_masked
+from onebaton.rollout.observed import is_stopped_and_masked
+from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.proof import require_stopped_and_masked, wait_leads
 from onebaton.rollout.steps.step import (
     SOME_TIME,

@@ -37,7 +37,8 @@ from onebaton.ports import (
     StandBy,
     ZoneApi,
 )
-from onebaton.rollout.situation import Situation, seeding_s
+from onebaton.rollout.seeds import seeding_s
+from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.quiet import OperationGuard
 from onebaton.state.store import Note
 from onebaton.views import PartRow
