@@ -5,13 +5,14 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 
 from onebaton.cutover import rules as cutover
+from onebaton.cutover.finalize import kept_generation
 from onebaton.cutover.limits import METHODS
-from onebaton.cutover.rules import CUT_GATES, duration
+from onebaton.cutover.rules import CUT_GATES, ROLL_GATES, duration
 from onebaton.cutover.step import CutOver
 from onebaton.model.finding import refuse_if_any
 from onebaton.model.world import World
 from onebaton.rollout.desired import CutoverOptions, DesiredState, MethodName
-from onebaton.rollout.gates import ROLL_GATES, require_gates, same_schema_only
+from onebaton.rollout.gates import require_gates, same_schema_only
 from onebaton.rollout.observed import served_cutover
 from onebaton.rollout.plan import (
     Choice,
@@ -22,7 +23,6 @@ from onebaton.rollout.plan import (
     plan_recovery,
     plan_steps,
 )
-from onebaton.rollout.progress import kept_generation
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.retire import Swap

@@ -181,3 +181,13 @@ def _old_nodes(world: World, last_cutover: CutoverRecord) -> tuple[Node, ...]:
         ):
             there.append(node)
     return tuple(there)
+
+
+def kept_generation(last_cutover: CutoverRecord | None) -> tuple[str, ...]:
+    if last_cutover is None or last_cutover.state is not CutoverState.SERVED:
+        return ()
+    names = ", ".join(server.name for server in last_cutover.zone.servers)
+    return (
+        f"the old generation ({names}) is kept: `onebaton rollback` brings it back, "
+        "`onebaton finalize` ends that option",
+    )

@@ -32,7 +32,15 @@ from onebaton.model.node import NodeSpec
 from onebaton.model.zone import OLDEST_RELEASE, version_key
 from onebaton.rollout.desired import MethodName
 from onebaton.rollout.federation_gates import refuse_shared_changes
-from onebaton.rollout.gates import Gate, no_kept_generation, not_older, schema_unknown
+from onebaton.rollout.gates import (
+    FINALIZE_OR_UNDO,
+    Gate,
+    large_enough,
+    not_older,
+    same_schema,
+    schema_unknown,
+    steering,
+)
 from onebaton.rollout.observed import stage_of
 from onebaton.rollout.plan import Choice, Rule, destroy_blocking, provision, seed, source_name
 from onebaton.rollout.seeds import estimate_seed_s, find_log_window, is_seeded
@@ -406,3 +414,20 @@ def is_held(situation: Situation, spec: NodeSpec) -> bool:
     facts = situation.facts_of(spec)
     held = facts is not None and facts.oned_active and stage_of(facts) is PremigrationStage.HELD
     return held and is_prepared(situation, spec)
+
+
+def no_kept_generation(situation: Situation) -> Iterator[Finding]:
+    """A second cut-over would prevent the rollback to the kept generation."""
+    ours = {address for slot in situation.desired.slots.values() for address in slot}
+    kept = [*(node.spec.name for node in situation.kept), *sorted(situation.kept_addresses - ours)]
+    if kept:
+        yield Finding(
+            "generation-kept",
+            "the old generation of the last cut-over is still kept",
+            ", ".join(kept),
+            FINALIZE_OR_UNDO,
+        )
+
+
+#: Not needed by a cut-over, which never mixes old and new servers and steers no election.
+ROLL_GATES: tuple[Gate, ...] = (same_schema, large_enough, steering)

@@ -2,11 +2,11 @@
 
 from collections.abc import Sequence
 
+from onebaton.cutover.finalize import kept_generation
 from onebaton.model.world import World
 from onebaton.ports import Clock
 from onebaton.rollout.events import Event, Observed, StepBegun, Warned
 from onebaton.rollout.observed import served_cutover
-from onebaton.rollout.progress import kept_generation
 from onebaton.rollout.repair import SURVIVES_ONE
 from onebaton.rollout.steps.step import Timed
 from onebaton.util.plural import plural

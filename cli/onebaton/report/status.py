@@ -8,6 +8,7 @@ from pydantic.json_schema import SkipJsonSchema
 
 from onebaton.backup.backup import LatestBackup
 from onebaton.clone.clone import Clone
+from onebaton.cutover.finalize import kept_generation
 from onebaton.model.cutover import CutoverState
 from onebaton.model.facts import PremigrationStage
 from onebaton.model.federation import FederatedZone
@@ -17,7 +18,7 @@ from onebaton.model.node import ClonePhase, Node
 from onebaton.model.world import Member, World
 from onebaton.model.zone import Vip
 from onebaton.rollout.plan import Plan
-from onebaton.rollout.progress import AT_REST, PendingChanges, find_unmasked_kept, kept_generation
+from onebaton.rollout.progress import AT_REST, PendingChanges, find_unmasked_kept
 from onebaton.rollout.stage_progress import Waiting
 from onebaton.rollout.steps.provision import Destroy
 from onebaton.rollout.steps.retire import Fence, Retire, Swap

@@ -579,19 +579,6 @@ def no_overlap_with_kept(situation: Situation) -> Iterator[Finding]:
         )
 
 
-def no_kept_generation(situation: Situation) -> Iterator[Finding]:
-    """A second cut-over would prevent the rollback to the kept generation."""
-    ours = {address for slot in situation.desired.slots.values() for address in slot}
-    kept = [*(node.spec.name for node in situation.kept), *sorted(situation.kept_addresses - ours)]
-    if kept:
-        yield Finding(
-            "generation-kept",
-            "the old generation of the last cut-over is still kept",
-            ", ".join(kept),
-            FINALIZE_OR_UNDO,
-        )
-
-
 def strays(situation: Situation) -> Iterator[tuple[Node, Finding]]:
     """Unlisted nodes whose ``oned`` can request votes, unlike a waiting server or a stand-by."""
     listed = {m.server.address for m in situation.world.members}
@@ -707,9 +694,6 @@ GATES: tuple[Gate, ...] = (
     no_bound_objects,
     seeds_replaceable,
 )
-
-#: Not needed by a cut-over, which never mixes old and new servers and steers no election.
-ROLL_GATES: tuple[Gate, ...] = (same_schema, large_enough, steering)
 
 
 def require_gates(

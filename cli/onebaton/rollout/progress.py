@@ -8,7 +8,7 @@ another one. It has to be finished or aborted before another image is rolled out
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from onebaton.model.cutover import CutoverRecord, CutoverState
+from onebaton.model.cutover import CutoverState
 from onebaton.model.finding import Finding
 from onebaton.model.image import short_name
 from onebaton.model.node import Node, NodeState, SshTarget, machine_of, name_build, node_at
@@ -152,16 +152,6 @@ class PendingChanges:
                 "a switchover is unfinished",
                 "Finish it: `onebaton switchover`.",
             )
-
-
-def kept_generation(last_cutover: CutoverRecord | None) -> tuple[str, ...]:
-    if last_cutover is None or last_cutover.state is not CutoverState.SERVED:
-        return ()
-    names = ", ".join(server.name for server in last_cutover.zone.servers)
-    return (
-        f"the old generation ({names}) is kept: `onebaton rollback` brings it back, "
-        "`onebaton finalize` ends that option",
-    )
 
 
 def find_unmasked_kept(world: World) -> Iterator[tuple[str, str]]:

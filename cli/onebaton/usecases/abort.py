@@ -4,6 +4,7 @@ from dataclasses import replace
 from functools import partial
 
 from onebaton.context import Context
+from onebaton.cutover.finalize import kept_generation
 from onebaton.cutover.single import remove_change_log
 from onebaton.errors import RefusedError
 from onebaton.hypervisors.record import Records
@@ -12,7 +13,7 @@ from onebaton.report.status import describe_abort
 from onebaton.rollout import repair
 from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.plan import Plan
-from onebaton.rollout.progress import goal_of, half_done, kept_generation
+from onebaton.rollout.progress import goal_of, half_done
 from onebaton.usecases.change import begin_change, make_step_context
 from onebaton.usecases.observation import observe
 from onebaton.usecases.target import Target, find_present_image

@@ -47,7 +47,7 @@ def test_missing_terraform_says_what_to_install(tmp_path: Path, monkeypatch: pyt
 def test_there_is_nothing_before_the_first_run(tmp_path: Path):
     never = Terraform(module=tmp_path, directory=tmp_path / "f", reporter=ListReporter())
     assert never.read_state().resources == ()
-    assert never.recorded() is None
+    assert never.read_state().identity is None
 
 
 def test_the_module_is_brought_up_to_date_and_initialised_once(
