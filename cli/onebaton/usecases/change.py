@@ -14,7 +14,6 @@ from onebaton.cloud.guard import CloudGuard
 from onebaton.context import Context
 from onebaton.cutover.duration import Durations
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError
-from onebaton.health.hypervisor_checks import describe_incompatible, list_remaining_work
 from onebaton.jobs.mover import JobMover
 from onebaton.model.world import World
 from onebaton.operations.guard import DowntimeGuard
@@ -23,16 +22,15 @@ from onebaton.operations.model import Origin
 from onebaton.operations.recovery import StrandedError
 from onebaton.report import kept
 from onebaton.rollout.boundaries import StageBoundaries
-from onebaton.rollout.drivers import report_outdated, update_drivers
 from onebaton.rollout.events import Event, EventStream, Listener, Observed
 from onebaton.rollout.numbers import StepNumbers
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.probing import ServerProbe
 from onebaton.rollout.recorder import RunRecorder
-from onebaton.rollout.runner import Clearance, Outcome, Runner
+from onebaton.rollout.runner import Clearance, Runner
 from onebaton.rollout.signals import StopRequests
 from onebaton.rollout.steps.provision import Destroy
-from onebaton.rollout.steps.step import StepContext, leader_of
+from onebaton.rollout.steps.step import StepContext
 from onebaton.state.journal import Journal
 from onebaton.state.lock import Lock
 from onebaton.usecases.forecast import Forecast, read_durations
@@ -212,41 +210,6 @@ class Change:
 
     def _make_locked_context(self) -> StepContext:
         return replace(make_step_context(self.context), require_lock=self.lock.require)
-
-    def follow_up_drivers(self, *, every: bool = False) -> tuple[Outcome, tuple[str, ...]]:
-        """Update the hypervisors' drivers if that is configured; otherwise explain how to.
-
-        After a rollout, the notes begin with what else remains to be done on the hypervisors.
-
-        :param every: see :func:`~onebaton.rollout.drivers.report_outdated`.
-        """
-        context = self.context
-        if context.config.clone is not None:
-            # The hosts in its database are those of the zone that it copies.
-            return "done", ()
-        ctx, config = make_step_context(context), context.config
-        settings = config.scale_timeouts(config.rollout.hypervisors, "timeout_s")
-        try:
-            remaining = () if every else self._list_remaining_work()
-        except KeyboardInterrupt:
-            return "interrupted", ("the hypervisors were not examined",)
-        hypervisors = context.hypervisors
-        if not settings.sync:
-            return "done", (*remaining, *report_outdated(ctx, hypervisors, every=every))
-        outcome, notes = update_drivers(ctx, hypervisors, settings, self.recorder, every=every)
-        return outcome, (*remaining, *notes)
-
-    def _list_remaining_work(self) -> tuple[str, ...]:
-        """The zone is complete, so nothing here fails the rollout."""
-        context = self.context
-        context.reporter.progress("examining the hypervisors")
-        try:
-            world = observe(context)
-            survey = context.cloud.survey(leader_of(world), log_in=True)
-        except OnebatonError as error:
-            return (f"the hypervisors were not examined ({error.message}): run `onebaton doctor`",)
-        self.alert = describe_incompatible(survey, world)
-        return list_remaining_work(survey, self.target.desired.image.version)
 
     def verify_cloud(
         self, *, strict: bool = False, retry: str = "", notes: Sequence[str] = ()

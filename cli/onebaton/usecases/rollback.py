@@ -32,6 +32,7 @@ from onebaton.rollback.undo import ReturnToNew, close_decision, has_open_decisio
 from onebaton.rollout.plan import Plan
 from onebaton.usecases import old_servers
 from onebaton.usecases.change import Change, begin_change, make_step_context
+from onebaton.usecases.driver_sync import follow_up_drivers
 from onebaton.usecases.forecast import read_rollback_durations
 from onebaton.usecases.host_run import HostRun
 from onebaton.usecases.observation import observe
@@ -221,7 +222,7 @@ def _require_unchanged(context: Context, record: CutoverRecord | None) -> None:
 def _restore_drivers(change: Change, earlier: Sequence[str]) -> Sequence[str]:
     """The hosts keep their new packages, with which the old drivers run. Returns notes."""
     if not Records(change.context.store).is_rolling_back:
-        return change.follow_up_drivers(every=True)[1]
+        return follow_up_drivers(change, every=True)[1]
     run = HostRun(change)
     run.upgrade(None, notes=earlier)
     run.require_no_failure((*earlier, *run.notes))

@@ -28,6 +28,7 @@ from onebaton.rollout.runner import Runner
 from onebaton.rollout.stage_progress import Approval, is_unfinished
 from onebaton.rollout.stages import Itinerary
 from onebaton.usecases.change import Change, begin_change, make_step_context
+from onebaton.usecases.driver_sync import follow_up_drivers
 from onebaton.usecases.fsck import repair_after_migration
 from onebaton.usecases.host_run import HostRun
 from onebaton.usecases.losses import suggesting_settings
@@ -263,7 +264,7 @@ class Rollout:
             self._hosts.upgrade(self._image.version, self._guard.hosts)
             outcome, self._driver_notes = "done", tuple(self._hosts.notes)
         else:
-            outcome, self._driver_notes = self._change.follow_up_drivers()
+            outcome, self._driver_notes = follow_up_drivers(self._change)
         self._notes += (*self._cut.notes(self._change.recorder.steps), *self._driver_notes)
         return outcome != "interrupted"
 

@@ -1,0 +1,46 @@
+"""The hypervisors after a change of release, if ``hypervisors.upgrade`` is not set."""
+
+from onebaton.errors import OnebatonError
+from onebaton.health.hypervisor_checks import describe_incompatible, list_remaining_work
+from onebaton.hypervisors.sync import report_outdated, update_drivers
+from onebaton.rollout.runner import Outcome
+from onebaton.rollout.steps.step import leader_of
+from onebaton.usecases.change import Change, make_step_context
+from onebaton.usecases.observation import observe
+
+
+def follow_up_drivers(change: Change, *, every: bool = False) -> tuple[Outcome, tuple[str, ...]]:
+    """Update the hypervisors' drivers if that is configured; otherwise explain how to.
+
+    After a rollout, the notes begin with what else remains to be done on the hypervisors.
+
+    :param every: see :func:`~onebaton.hypervisors.sync.report_outdated`.
+    """
+    context = change.context
+    if context.config.clone is not None:
+        # The hosts in its database are those of the zone that it copies.
+        return "done", ()
+    ctx, config = make_step_context(context), context.config
+    settings = config.scale_timeouts(config.rollout.hypervisors, "timeout_s")
+    try:
+        remaining = () if every else _list_remaining_work(change)
+    except KeyboardInterrupt:
+        return "interrupted", ("the hypervisors were not examined",)
+    hypervisors = context.hypervisors
+    if not settings.sync:
+        return "done", (*remaining, *report_outdated(ctx, hypervisors, every=every))
+    outcome, notes = update_drivers(ctx, hypervisors, settings, change.recorder, every=every)
+    return outcome, (*remaining, *notes)
+
+
+def _list_remaining_work(change: Change) -> tuple[str, ...]:
+    """The zone is complete, so nothing here fails the rollout."""
+    context = change.context
+    context.reporter.progress("examining the hypervisors")
+    try:
+        world = observe(context)
+        survey = context.cloud.survey(leader_of(world), log_in=True)
+    except OnebatonError as error:
+        return (f"the hypervisors were not examined ({error.message}): run `onebaton doctor`",)
+    change.alert = describe_incompatible(survey, world)
+    return list_remaining_work(survey, change.target.desired.image.version)
