@@ -73,9 +73,9 @@ from onebaton.ports import (
     Store,
     ZoneApi,
 )
-from onebaton.rollout.boundaries import run_program
 from onebaton.rollout.notices import Notify, Webhook
 from onebaton.rollout.probing import ServerProbe
+from onebaton.rollout.staging.hooks import run_program
 from onebaton.state.lock import Lock, held
 from onebaton.state.secrets import resolve, withhold_secret_env
 from onebaton.state.store import DirectoryStore

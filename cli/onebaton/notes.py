@@ -10,7 +10,7 @@ from onebaton.options import MACHINES
 from onebaton.ports import Store
 from onebaton.rollout.desired import Replacement
 from onebaton.rollout.progress import PendingChanges, RolloutRecord, SwitchoverRecord
-from onebaton.rollout.stage_progress import Progress
+from onebaton.rollout.staging.progress import Progress
 from onebaton.state.journal import current_step
 from onebaton.state.lock import holder
 from onebaton.state.store import Note

@@ -12,8 +12,8 @@ from onebaton import process
 from onebaton.config.schema import EVENTS
 from onebaton.errors import DeadlineError, UnavailableError
 from onebaton.model.secret import Secret
-from onebaton.rollout.boundaries import run_program
 from onebaton.rollout.notices import Notice, Webhook
+from onebaton.rollout.staging.hooks import run_program
 
 pytestmark = pytest.mark.integration
 TOKEN = "t0psecret-path"

@@ -39,7 +39,7 @@ from onebaton.review.artefact import Artefact, HostsArtefact
 from onebaton.rollout.desired import Replacement
 from onebaton.rollout.notices import Notice
 from onebaton.rollout.progress import RolloutRecord, SwitchoverRecord
-from onebaton.rollout.stage_progress import Progress
+from onebaton.rollout.staging.progress import Progress
 from onebaton.state.journal import Entry
 from onebaton.state.lock import Owner
 from onebaton.views import BackupRow, RehearsalView, ReportView, RollbackView

@@ -19,8 +19,8 @@ from tests.fakes.store import MemoryStore, notes_in
 from onebaton.config.schema import HooksConfig, Stage, StagesConfig
 from onebaton.errors import InterruptedRunError, OnebatonError, RefusedError, StepFailedError
 from onebaton.model.zone import Transient
-from onebaton.rollout.stage_progress import Approval
 from onebaton.rollout.stages import CUT, ROLL
+from onebaton.rollout.staging.progress import Approval
 from onebaton.views import ReportView
 
 #: The simulated clock begins at 00:16 UTC on a Thursday.

@@ -5,15 +5,14 @@ them. After a failure, correct ``cluster.yaml`` and run again.
 """
 
 import math
-import threading
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
 from typing import Protocol
 
 from onebaton.cloud.baseline import Baseline
 from onebaton.cloud.checks import NAMED, CloudError, Key, list_failures, list_remedies
-from onebaton.errors import InterruptedRunError, RefusedError
+from onebaton.errors import RefusedError
 from onebaton.model.facts import PremigrationStage
 from onebaton.model.finding import Finding
 from onebaton.model.losses import offer_losses
@@ -108,27 +107,11 @@ class CloudGuard:
     #: When each node was last updated and compared.
     _compared: dict[SshTarget, float] = field(default_factory=dict)
 
-    def between_steps(
-        self, desired: DesiredState, recorder: RunRecorder, stop: threading.Event
-    ) -> Callable[[Itinerary], bool]:
-        """The callback before each step that may wait; it returns whether time has passed."""
-
-        def watch() -> None:
-            if stop.is_set():
-                message = "stopped while the cloud was checked"
-                raise InterruptedRunError(message, resolution=f"To resume: {self.again}")
-
-        def check(itinerary: Itinerary) -> bool:
-            if nodes := self._list_new(desired, itinerary, since=-math.inf):
-                self._require_like_leader(desired, itinerary.world, nodes)
-                return True
-            # A cut-over destroys nothing, and is verified at its very end.
-            is_due = self.is_due(itinerary.world) and "cut" not in itinerary.stages
-            if is_due:
-                self.verify(itinerary.world, recorder, ctx=replace(self.ctx, watch=watch))
-            return is_due
-
-        return check
+    def compare_new_nodes(self, desired: DesiredState, itinerary: Itinerary) -> bool:
+        """Those that this run has not compared yet; returns whether there were any."""
+        if nodes := self._list_new(desired, itinerary, since=-math.inf):
+            self._require_like_leader(desired, itinerary.world, nodes)
+        return bool(nodes)
 
     def update_nodes(self, desired: DesiredState, itinerary: Itinerary) -> None:
         """Right before the leader changes: update and compare the new nodes again."""

@@ -238,6 +238,22 @@ def log_retention_suffices(situation: Situation) -> Iterator[Finding]:
         )
 
 
+def no_kept_generation(situation: Situation) -> Iterator[Finding]:
+    """A second cut-over would prevent the rollback to the kept generation."""
+    ours = {address for slot in situation.desired.slots.values() for address in slot}
+    kept = [*(node.spec.name for node in situation.kept), *sorted(situation.kept_addresses - ours)]
+    if kept:
+        yield Finding(
+            "generation-kept",
+            "the old generation of the last cut-over is still kept",
+            ", ".join(kept),
+            FINALIZE_OR_UNDO,
+        )
+
+
+#: Not needed by a cut-over, which never mixes old and new servers and steers no election.
+ROLL_GATES: tuple[Gate, ...] = (same_schema, large_enough, steering)
+
 CUT_GATES: tuple[Gate, ...] = (
     no_kept_generation,
     one_schema,
@@ -414,20 +430,3 @@ def is_held(situation: Situation, spec: NodeSpec) -> bool:
     facts = situation.facts_of(spec)
     held = facts is not None and facts.oned_active and stage_of(facts) is PremigrationStage.HELD
     return held and is_prepared(situation, spec)
-
-
-def no_kept_generation(situation: Situation) -> Iterator[Finding]:
-    """A second cut-over would prevent the rollback to the kept generation."""
-    ours = {address for slot in situation.desired.slots.values() for address in slot}
-    kept = [*(node.spec.name for node in situation.kept), *sorted(situation.kept_addresses - ours)]
-    if kept:
-        yield Finding(
-            "generation-kept",
-            "the old generation of the last cut-over is still kept",
-            ", ".join(kept),
-            FINALIZE_OR_UNDO,
-        )
-
-
-#: Not needed by a cut-over, which never mixes old and new servers and steers no election.
-ROLL_GATES: tuple[Gate, ...] = (same_schema, large_enough, steering)

@@ -19,7 +19,7 @@ from onebaton.model.world import Member, World
 from onebaton.model.zone import Vip
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.progress import AT_REST, PendingChanges, find_unmasked_kept
-from onebaton.rollout.stage_progress import Waiting
+from onebaton.rollout.staging.progress import Waiting
 from onebaton.rollout.steps.provision import Destroy
 from onebaton.rollout.steps.retire import Fence, Retire, Swap
 from onebaton.templates import moment

@@ -78,7 +78,7 @@ def read_as(path: Path, kind: type[AnyArtefact]) -> "PlanFile[AnyArtefact]":
     return _read(path, kind)
 
 
-def _read(path: Path, *kinds: type[WrittenPlan]) -> "PlanFile[Any]":
+def _read(path: Path, *kinds: type) -> "PlanFile[Any]":
     """Read a file of one of these kinds, and check its digest.
 
     :raises UnreadableError: if it is no plan, or one of another format.

@@ -402,12 +402,13 @@ def log_window(situation: Situation) -> Iterator[Finding]:
     )
     if settings is None or budget is None or all(seeded):
         return
-    expected = situation.world.records_per_second * estimate_seed_s(situation)
+    seed_s = estimate_seed_s(situation)
+    expected = situation.world.records_per_second * seed_s
     if expected >= budget:
         yield Finding(
             "log-too-short",
             "the leader may delete records that new servers still need",
-            f"{situation.world.records_per_second:.1f} records/s for {estimate_seed_s(situation):.0f} s are "
+            f"{situation.world.records_per_second:.1f} records/s for {seed_s:.0f} s are "
             f"{expected:.0f}, and LOG_RETENTION {settings.log_retention} leaves {budget:.0f}",
             "Retry under a lower write load, or raise LOG_RETENTION.",
         )

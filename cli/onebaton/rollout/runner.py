@@ -8,9 +8,8 @@ import contextlib
 import itertools
 import threading
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from enum import Enum
 from typing import Literal
 
 from onebaton.errors import (
@@ -23,6 +22,7 @@ from onebaton.errors import (
 )
 from onebaton.model.world import World
 from onebaton.rollout.events import EventStream, Observed, Planned, RunChanged, StepBegun, StepEnded
+from onebaton.rollout.interim import Clearance, InterimStep, take_interim_steps
 from onebaton.rollout.numbers import StepNumbers
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.steps.proof import wait_for_slow_followers
@@ -46,14 +46,6 @@ class UnexaminedError(RefusedError):
 Outcome = Literal["done", "skipped", "failed", "interrupted"]
 
 
-class Clearance(Enum):
-    """Whether the next step may run; ``OBSERVE_AGAIN`` if the world may have changed."""
-
-    GO = "go"
-    OBSERVE_AGAIN = "observe again"
-    STOP = "stop"
-
-
 @dataclass(frozen=True, slots=True)
 class Runner:
     """Executes a plan.
@@ -70,12 +62,9 @@ class Runner:
     resume_command: str
     numbers: StepNumbers | None = None
 
-    def run(
-        self, reached: Callable[[World, Plan], Clearance] = lambda _world, _plan: Clearance.GO
-    ) -> None:
-        """Take steps until nothing is left to do.
+    def run(self, interim: Sequence[InterimStep] = ()) -> None:
+        """Take steps until nothing is left to do. An urgent step waits for no interim step.
 
-        :param reached: decides before each step, and when nothing is left, whether to continue.
         :raises RefusedError: if the world changed, or a step is blocked.
         :raises InterruptedRunError: if the operator asked to stop.
         """
@@ -99,7 +88,7 @@ class Runner:
                     compared, compared_at = plan.steps[0].id, self.ctx.clock.monotonic()
                     if compared_at - begin > FRESH_S:
                         continue
-                clearance = Clearance.GO if plan.is_urgent else reached(world, plan)
+                clearance = take_interim_steps(() if plan.is_urgent else interim, world, plan)
             if clearance is Clearance.OBSERVE_AGAIN:
                 continue
             if clearance is Clearance.STOP or not plan.steps:

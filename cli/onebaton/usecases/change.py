@@ -21,25 +21,27 @@ from onebaton.operations.handover.courier import Run, StillRunningError
 from onebaton.operations.model import Origin
 from onebaton.operations.recovery import StrandedError
 from onebaton.report import kept
-from onebaton.rollout.boundaries import StageBoundaries
 from onebaton.rollout.events import Event, EventStream, Listener, Observed
+from onebaton.rollout.interim import InterimStep
 from onebaton.rollout.numbers import StepNumbers
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.probing import ServerProbe
 from onebaton.rollout.recorder import RunRecorder
-from onebaton.rollout.runner import Clearance, Runner
+from onebaton.rollout.runner import Runner
 from onebaton.rollout.signals import StopRequests
-from onebaton.rollout.steps.provision import Destroy
 from onebaton.rollout.steps.step import StepContext
 from onebaton.state.journal import Journal
 from onebaton.state.lock import Lock
 from onebaton.usecases.forecast import Forecast, read_durations
 from onebaton.usecases.interrupted import RecoveryRun
 from onebaton.usecases.observation import observe, observe_once, read_alert
+from onebaton.usecases.operation_steps import DeliverResults, RecoverOperations
 from onebaton.usecases.operation_wait import OperationWait
 from onebaton.usecases.state_copy import StateCopy
 from onebaton.usecases.target import Target
 from onebaton.views import ClosingNote, GapRow, ReportView
+
+Probed = Literal["nothing", "vip", "servers"]
 
 
 class Change:
@@ -89,7 +91,7 @@ class Change:
             self._move_jobs(event.world)
 
     @cached_property
-    def _recovery(self) -> RecoveryRun:
+    def recovery(self) -> RecoveryRun:
         return RecoveryRun(self.context, self.recorder)
 
     @cached_property
@@ -116,18 +118,37 @@ class Change:
         decide: Callable[[World], Plan],
         *,
         observer: Callable[[Context], World] = observe,
-        probed: Literal["nothing", "vip", "servers"] = "nothing",
-        listeners: Sequence[Listener] = (),
-        staged: Callable[[Runner], StageBoundaries] | None = None,
+        probed: Probed = "nothing",
         inherits_stop: bool = False,
     ) -> None:
-        """Take steps until the plan is empty, or the run is to stop after a stage.
+        """Take all steps of a change without stages; see :meth:`open_runner`."""
+        with self.open_runner(
+            decide, observer=observer, probed=probed, inherits_stop=inherits_stop
+        ) as runner:
+            runner.run([] if probed == "nothing" else [*self._protect_operations(runner)])
 
-        A report is kept even if the run fails or is interrupted.
+    def _protect_operations(self, runner: Runner) -> Iterator[InterimStep]:
+        yield DeliverResults(self.context.courier)
+        yield RecoverOperations(self.context, runner, self.recovery)
+        if isinstance(guard := runner.ctx.guard, DowntimeGuard):
+            options, allowed_s = self.context.options, self.context.config.stages.interrupt_after_s
+            allowed_s = 0 if options.interrupts_operations else allowed_s
+            yield OperationWait(runner, guard, allowed_s, options, self.command)
+
+    @contextlib.contextmanager
+    def open_runner(
+        self,
+        decide: Callable[[World], Plan],
+        *,
+        observer: Callable[[Context], World] = observe,
+        probed: Probed = "nothing",
+        listeners: Sequence[Listener] = (),
+        inherits_stop: bool = False,
+    ) -> Iterator[Runner]:
+        """A report is kept even if the block fails or is interrupted.
 
         :param probed: ``servers`` includes the virtual IP. A zone that is probed has users: their
             operations are guarded before a leader change, and recovered after it.
-        :param staged: builds what happens between stages.
         :param inherits_stop: an earlier request to stop applies too; not for a part of a step.
         """
         context, resume = self.context, self.resume_command
@@ -147,57 +168,26 @@ class Change:
                 runner = Runner(
                     ctx, events, partial(observer, context), decide, stop, resume, self.numbers
                 )
-                reached = staged(runner).reached if staged else self._make_wait(runner)
                 if probed == "nothing":
-                    runner.run(reached)
-                else:
-                    self._run_and_recover(runner, reached, is_staged=staged is not None)
+                    yield runner
+                    return
+                self._courier_run.is_stopped = stop.is_set
+                try:
+                    yield runner
+                except StepFailedError:
+                    self._recover_after_failure(runner)
+                    raise
 
-    def _make_wait(self, runner: Runner) -> Callable[[World, Plan], Clearance]:
-        options, guard = self.context.options, runner.ctx.guard
-        if not isinstance(guard, DowntimeGuard):
-            return lambda _world, _plan: Clearance.GO
-        allowed_s = self.context.config.stages.interrupt_after_s
-        allowed_s = 0 if options.interrupts_operations else allowed_s
-        return OperationWait(runner, guard, allowed_s, options, self.command).reached
-
-    def _run_and_recover(
-        self, runner: Runner, reached: Callable[[World, Plan], Clearance], *, is_staged: bool
-    ) -> None:
-        """Deliver results between the steps, and wait for the rest once the zone is complete.
-
-        Recover at the end, and in a rollout as soon as the zone survives a failure.
-        """
-        recover = partial(self._recovery.run, runner.ctx, is_stopped=runner.stop.is_set)
-        deliver, finish = self.context.courier.deliver, self.context.courier.finish
-        self._courier_run.is_stopped = runner.stop.is_set
-
-        def recover_first(world: World, plan: Plan) -> Clearance:
-            is_complete = all(isinstance(step, Destroy) for step in plan.steps)
-            if is_complete and finish(world):
-                return Clearance.OBSERVE_AGAIN
-            # A result's files may take long to copy, and the zone's redundancy comes first.
-            if not is_complete and world.quorum.tolerance > 0 and deliver(world):
-                return Clearance.OBSERVE_AGAIN
-            is_safe = world.quorum.tolerance > 0 and world.quorum.healthy == world.quorum.voters
-            if (not plan.steps or (is_staged and is_safe)) and recover(world):
-                return Clearance.OBSERVE_AGAIN
-            clearance = reached(world, plan)
-            if clearance is Clearance.STOP:
-                recover(observe(self.context) if finish(world) else world)
-            return clearance
-
+    def _recover_after_failure(self, runner: Runner) -> None:
+        """A cut that was rolled back has interrupted operations too."""
+        context = self.context
         try:
-            runner.run(recover_first)
-        except StepFailedError:
-            # A cut that was rolled back has interrupted operations too.
-            try:
-                if (world := observe_once(self.context)).leader and not world.cutting:
-                    self._move_jobs(world)
-                    recover(observe_once(self.context) if finish(world) else world)
-            except OnebatonError as error:
-                self.context.reporter.warn(f"operations may be left: {error.message}")
-            raise
+            if (world := observe_once(context)).leader and not world.cutting:
+                self._move_jobs(world)
+                world = observe_once(context) if context.courier.finish(world) else world
+                self.recovery.run(runner.ctx, world, is_stopped=runner.stop.is_set)
+        except OnebatonError as error:
+            context.reporter.warn(f"operations may be left: {error.message}")
 
     def recover(self, world: World, origins: Collection[Origin] = (Origin.FORMER,)) -> None:
         """Recover interrupted operations in a run without steps."""
@@ -206,7 +196,7 @@ class Change:
             self._move_jobs(world)
             if self.context.courier.finish(world):
                 world = observe(self.context)
-            self._recovery.run(ctx, world, origins)
+            self.recovery.run(ctx, world, origins)
 
     def _make_locked_context(self) -> StepContext:
         return replace(make_step_context(self.context), require_lock=self.lock.require)
@@ -261,10 +251,10 @@ class Change:
         :raises StrandedError: if an interrupted operation is left to the operator.
         """
         with self.reporting_failure(self.context.options.command_line("recover"), notes):
-            self._recovery.require_decided()
+            self.recovery.require_decided()
             self._jobs.require_started(self.context.options.command_line("recover"))
         if not self.recorder.is_worth_keeping:
-            notes = ("nothing to do", *nothing, *self._recovery.notes)
+            notes = ("nothing to do", *nothing, *self.recovery.notes)
             return ReportView(title, (), self._gaps(), notes, self.run, alert=self.alert)
         return self._keep(self.recorder.view(title, self._gaps(), notes))
 
@@ -309,9 +299,9 @@ class Change:
         """Save the report in all formats, with its location as the last note."""
         location = f"{self.context.config.state}/{kept.key_of(view.run, 'html')}"
         note = ClosingNote(f"report: {location}")
-        view = replace(view, notes=(*view.notes, *self._recovery.notes, note), alert=self.alert)
+        view = replace(view, notes=(*view.notes, *self.recovery.notes, note), alert=self.alert)
         kept.keep(self.context.store, view)
-        self._recovery.forget()
+        self.recovery.forget()
         return view
 
 

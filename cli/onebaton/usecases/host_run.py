@@ -13,8 +13,8 @@ from onebaton.hypervisors.waves import Goal, Wave, Work, warn_of_bridges
 from onebaton.model.node import node_at
 from onebaton.model.world import World
 from onebaton.options import HostRequest
-from onebaton.rollout.boundaries import explain_closed
 from onebaton.rollout.plan import Plan
+from onebaton.rollout.staging.boundaries import explain_closed
 from onebaton.usecases.change import Change, make_step_context
 from onebaton.usecases.observation import observe
 from onebaton.usecases.park import park_server, unpark_server
@@ -79,6 +79,7 @@ class HostRun:
     def __init__(self, change: Change) -> None:
         self._change, self._context = change, change.context
         self.notes: list[str] = []
+        self.has_begun = False
         self._sound: set[int] = set()
         self._failure: StepFailedError | None = None
 
@@ -95,6 +96,7 @@ class HostRun:
 
         ``seen`` and ``world`` are observations that the caller has just made.
         """
+        self.has_begun = True
         context, command = self._context, self._change.command
         switchover, records = context.notes.switchover.load(), Records(context.store).hosts.values()
         if switchover is not None and any(switchover.leader in r.front_ends for r in records):

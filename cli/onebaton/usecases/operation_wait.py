@@ -8,16 +8,17 @@ from onebaton.model.world import World
 from onebaton.operations.guard import DowntimeGuard
 from onebaton.options import SHARED_OPTIONS, Options
 from onebaton.rollback.step import RollBack
-from onebaton.rollout.boundaries import QUIET_S
+from onebaton.rollout.interim import Clearance, InterimStep
 from onebaton.rollout.plan import Plan
-from onebaton.rollout.runner import Clearance, Runner
+from onebaton.rollout.runner import Runner
+from onebaton.rollout.staging.operations import QUIET_S
 from onebaton.rollout.steps.hand_over import HandOver
 
 POLL_S = 1.0
 
 
 @dataclass
-class OperationWait:
+class OperationWait(InterimStep):
     """Waits before the step, and again whenever the step's own last look has postponed it.
 
     :param allowed_s: the operator allows to interrupt them after this time.
@@ -32,7 +33,7 @@ class OperationWait:
     _since: float | None = None
     _has_waited: bool = False
 
-    def reached(self, world: World, plan: Plan) -> Clearance:
+    def run(self, world: World, plan: Plan) -> Clearance:
         """Raises RefusedError if they do not end in time."""
         guard, clock, reporter = self.guard, self.runner.ctx.clock, self.runner.ctx.reporter
         postponed_for, guard.postponed_for = guard.postponed_for, ""

@@ -7,33 +7,33 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 
-from onebaton.cloud.guard import FRESH_S, CloudGuard
-from onebaton.config.schema import Event
 from onebaton.context import Context
-from onebaton.cutover.prepare import keeping_in_sync
 from onebaton.errors import OnebatonError, RefusedError, UsageError
-from onebaton.model.world import World
 from onebaton.planner import PlanView, plan_roll
 from onebaton.renewal.step import STEP_ID as RENEWAL
 from onebaton.report.cut import CutReport
 from onebaton.review import plan_file
 from onebaton.review.artefact import RollbackArtefact
 from onebaton.review.guard import PlanGuard
-from onebaton.rollout.boundaries import StageBoundaries
-from onebaton.rollout.notices import Notice, Notify
+from onebaton.rollout.interim import InterimStep
 from onebaton.rollout.observed import served_cutover
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.progress import goal_of
 from onebaton.rollout.runner import Runner
-from onebaton.rollout.stage_progress import Approval, is_unfinished
-from onebaton.rollout.stages import Itinerary
-from onebaton.usecases.change import Change, begin_change, make_step_context
+from onebaton.rollout.staging.boundaries import BeginStage, EndStage, PauseAfterStage
+from onebaton.rollout.staging.hooks import StageHooks
+from onebaton.rollout.staging.operations import WaitForOperations
+from onebaton.rollout.staging.progress import Approval, is_unfinished
+from onebaton.rollout.staging.soak import SoakZone
+from onebaton.rollout.staging.state import Staging
+from onebaton.usecases.change import Change, begin_change
 from onebaton.usecases.driver_sync import follow_up_drivers
+from onebaton.usecases.first_look import FirstLook
 from onebaton.usecases.fsck import repair_after_migration
 from onebaton.usecases.host_run import HostRun
 from onebaton.usecases.losses import suggesting_settings
-from onebaton.usecases.new_nodes import require_nothing_added, restart_new_nodes
 from onebaton.usecases.observation import observe
+from onebaton.usecases.operation_steps import DeliverResults, RecoverOperations
 from onebaton.usecases.plan import Decision, add_hosts, decide
 from onebaton.usecases.renewal import plan_renewal
 from onebaton.usecases.revert import apply_revert
@@ -45,12 +45,13 @@ from onebaton.usecases.review import (
     keep_plan_file,
     use_plan_options,
 )
+from onebaton.usecases.rollout_steps import (
+    CheckCloud,
+    RestartChangedNodes,
+    UpdateNewNodes,
+    UpgradeHypervisors,
+)
 from onebaton.views import ReportView
-
-#: A run repeats the hypervisors' pre-flight before their waves only after this time.
-PREFLIGHT_VALID_S = 1800.0
-#: Kinds of steps that change neither an old server nor a hypervisor.
-ON_NEW_NODES = ("destroy", "provision", "seed", "prepare", "hold")
 
 
 def roll_out(given: Context, show_plan: Callable[[PlanView], None] | None = None) -> ReportView:
@@ -147,7 +148,6 @@ class Rollout:
     def __init__(
         self, change: Change, decision: Decision, guard: PlanGuard | NoGuard, examined_at: float
     ) -> None:
-        self._examined_at = examined_at
         self._numbers = change.numbers = decision.numbers
         change.durations = decision.durations
         self._change, self._decision, self._guard = change, decision, guard
@@ -164,8 +164,16 @@ class Rollout:
         self._record = replace(self._record, lacking=self._list_lacking(), steps=self._numbers.ids)
         self._notes: list[str] = [*decision.differences.follow_ups]
         self._driver_notes: tuple[str, ...] = ()
-        self._hosts, self._are_hosts_due = HostRun(change), context.config.upgrades_hosts
-        self._webhook: Notify = lambda _notice: None
+        self._hosts = HostRun(change)
+        self._first = FirstLook(change, decision, examined_at, self._record.lacking)
+        self._hooks = StageHooks(
+            change.run,
+            decision.desired,
+            context.config.stages,
+            context.clock,
+            change.resume_command,
+            context.run_hook,
+        )
 
     def _list_lacking(self) -> tuple[str, ...] | None:
         """What the first plan of this rollout has shown as missing on the new nodes."""
@@ -199,12 +207,12 @@ class Rollout:
         if (cutover := served_cutover(self._decision.world)) and not self._is_cut_over:
             self._context.notes.cutover.save(replace(cutover, is_rolled=True))
         self._context.notes.rollout.save(self._record)
-        with self._context.open_webhook() as self._webhook:
-            self._notify("begun", f"begun: {self._title}", ())
+        with self._context.open_webhook() as self._hooks.webhook:
+            self._hooks.notify("begun", f"begun: {self._title}", ())
             try:
                 yield
             except OnebatonError as error:
-                self._notify("failed", error.message, error.details)
+                self._hooks.notify("failed", error.message, error.details)
                 raise
 
     def renew_secrets(self, renewal: Plan) -> None:
@@ -214,43 +222,40 @@ class Rollout:
     def take_steps(self) -> bool:
         """Returns ``False`` if the run stopped between two stages."""
         desired, guard = self._decision.desired, self._guard
-        self._change.take_steps(
+        with self._change.open_runner(
             lambda world: guard.decided(world, plan_roll(desired, world)),
             probed="servers",
             listeners=(self._cut, guard),
-            staged=self._make_boundaries,
-        )
+        ) as runner:
+            runner.run(self._list_interim_steps(runner))
         return self._change.recorder.ending == "finished"
 
-    def _prepare_hosts(self, world: World) -> bool:
-        """Upgrade the hypervisors' packages under the old leader, whose drivers run with them."""
-        was_due, self._are_hosts_due = self._are_hosts_due, False
-        if was_due:
-            is_current = self._is_examination_current(PREFLIGHT_VALID_S, despite=ON_NEW_NODES)
-            if self._decision.waves[0]:  # a refusal should come before the waves
-                self._require_nothing_added(world, is_current=is_current)
-            seen = self._decision.preflight if is_current else None
-            with keeping_in_sync(make_step_context(self._context), world):
-                self._hosts.prepare(self._image.version, self._guard.hosts, seen, world)
-        return was_due
-
-    def _is_examination_current(self, valid_s: float, despite: Sequence[str] = ()) -> bool:
-        """Whether this run's first look is recent, and no hook and no other step has run since."""
-        hooks = self._context.config.stages.hooks
-        is_recent = self._context.clock.monotonic() - self._examined_at < valid_s
-        kinds = {step.step_id.partition(":")[0] for step in self._change.recorder.steps}
-        return is_recent and not (kinds - {*despite} or hooks.before or hooks.after)
-
-    def _require_nothing_added(self, world: World, *, is_current: bool) -> None:
-        decision, lacking = self._decision, self._record.lacking
-        taken = decision.examined.checkup.undecided if is_current and decision.examined else None
-        if self._change.cloud is not None and lacking is not None:
-            require_nothing_added(self._change, decision.desired, world, lacking, taken)
-
-    def _update_nodes(self, route: Itinerary) -> None:
-        self._require_nothing_added(route.world, is_current=self._is_examination_current(FRESH_S))
-        if self._change.cloud is not None:
-            self._change.cloud.update_nodes(self._decision.desired, route)
+    def _list_interim_steps(self, runner: Runner) -> Sequence[InterimStep]:
+        """Everything that happens between two planned steps, in its order."""
+        context, change, options = self._context, self._change, self._context.options
+        staging = Staging(
+            runner,
+            self._decision.desired,
+            context.config.stages,
+            context.notes.stages,
+            self._hooks,
+            approve_command=options.command_line("continue"),
+        )
+        finish_command = replace(options, until=None).command_line("rollout")
+        return (
+            DeliverResults(context.courier),
+            RecoverOperations(context, runner, change.recovery, is_early=True),
+            CheckCloud(staging, self._first, self._hosts),
+            EndStage(staging),
+            PauseAfterStage(staging, options.until, self._numbers, finish_command),
+            SoakZone(staging),
+            BeginStage(staging),
+            RestartChangedNodes(staging, change),
+            # Only right before the leader changes:
+            UpgradeHypervisors(staging, self._first, self._hosts, self._guard.hosts),
+            WaitForOperations(staging),
+            UpdateNewNodes(staging, self._first),
+        )
 
     def repair_database(self) -> None:
         """Repair what the migration of a cut-over has left for ``onedb fsck``."""
@@ -272,7 +277,7 @@ class Rollout:
         self._notes += self._change.verify_cloud()
         self._hosts.require_no_failure(self._notes)
         alerts = filter(None, [self._change.alert])
-        self._notify("finished", self._title, (*alerts, *self._driver_notes))
+        self._hooks.notify("finished", self._title, (*alerts, *self._driver_notes))
 
     def finish(self) -> ReportView:
         self._forget()
@@ -307,48 +312,3 @@ class Rollout:
     def _forget(self) -> None:
         self._context.notes.forget_rollout()
         self._guard.finished()
-
-    def _notify(self, event: Event, text: str, details: Sequence[str], stage: str = "") -> None:
-        zone, now = self._context.config.zone.name, self._context.clock.now()
-        self._webhook(Notice(event, zone, self._change.run, now, text, stage, tuple(details)))
-
-    def _make_boundaries(self, runner: Runner) -> StageBoundaries:
-        context, change, options = self._context, self._change, self._context.options
-        desired, stop = self._decision.desired, runner.stop
-        boundaries = StageBoundaries(
-            ctx=runner.ctx,
-            events=runner.events,
-            stop=stop,
-            run=change.run,
-            desired=desired,
-            numbers=self._numbers,
-            until=options.until,
-            again=runner.resume_command,
-            beyond=replace(options, until=None).command_line("rollout"),
-            approving=options.command_line("continue"),
-            settings=context.config.stages,
-            note=context.notes.stages,
-            run_program=context.run_hook,
-            notify=self._notify,
-            prepare_hosts=self._prepare_hosts,
-            update_nodes=self._update_nodes,
-            restart_nodes=lambda world: restart_new_nodes(change, desired, world),
-        )
-        if (cloud := change.cloud) is not None:
-            check = cloud.between_steps(desired, change.recorder, stop)
-            boundaries.check_cloud = lambda route: (
-                not self._defers_checks(cloud, route) and check(route)
-            )
-        return boundaries
-
-    def _defers_checks(self, cloud: CloudGuard, route: Itinerary) -> bool:
-        """A run that resumes with the hypervisors checks its new nodes after their waves.
-
-        An earlier run has seen them pass, and the waves would outdate another result.
-        """
-        decision = self._decision
-        begins_with_hosts = decision.leader_change == 0 and bool(decision.waves[0])
-        is_next = begins_with_hosts and self._are_hosts_due and self._context.options.until is None
-        # After an election of its own, the zone needs no hand-over, and has to be verified now.
-        is_as_planned = route.plan.steps[:1] == decision.plan.steps[:1]
-        return is_next and is_as_planned and cloud.has_compared(decision.desired)

@@ -12,8 +12,9 @@ from tests.fakes.reporter import ListReporter
 from onebaton.errors import InterruptedRunError, RefusedError, StepFailedError
 from onebaton.model.zone import Quorum
 from onebaton.rollout.events import EventStream, Observed, StepEnded
+from onebaton.rollout.interim import Clearance, InterimStep
 from onebaton.rollout.plan import Plan, Transition
-from onebaton.rollout.runner import Clearance, Runner
+from onebaton.rollout.runner import Runner
 from onebaton.rollout.steps.step import Step
 from onebaton.state import journal
 from onebaton.state.store import DirectoryStore
@@ -92,6 +93,14 @@ class BareContext:
 
     def require_lock(self) -> None:
         """It is always held."""
+
+
+class Asking(InterimStep):
+    def __init__(self, answer) -> None:
+        self.answer = answer
+
+    def run(self, world, plan):
+        return self.answer(world, plan)
 
 
 def runner(tmp_path, world, stop=None):
@@ -205,7 +214,7 @@ def test_what_is_asked_before_a_step_decides_and_the_world_is_observed_again(tmp
     world = Letters(["a", "b"])
     asked = iter([Clearance.OBSERVE_AGAIN, Clearance.GO, Clearance.OBSERVE_AGAIN, Clearance.STOP])
     one = runner(tmp_path, world)
-    one.run(reached=lambda _world, _plan: next(asked))
+    one.run([Asking(lambda _world, _plan: next(asked))])
     assert [t.step_id for t in heard(one, StepEnded)] == ["destroy:a"]
     assert heard(one, Observed) == [("a", "b"), ("a", "b"), ("b",), ("b",)]
     assert events(tmp_path)[-1] == ("stopped", "destroy:b")
@@ -221,7 +230,7 @@ def test_a_world_that_changed_while_it_was_waited_stops_the_run(tmp_path):
         return Clearance.GO
 
     with pytest.raises(RefusedError, match="not as the last step should have left it"):
-        runner(tmp_path, world).run(reached=wait)
+        runner(tmp_path, world).run([Asking(wait)])
 
 
 def test_a_stop_request_is_not_kept_waiting(tmp_path):
@@ -229,7 +238,7 @@ def test_a_stop_request_is_not_kept_waiting(tmp_path):
     stop.set()
     one = runner(tmp_path, world, stop)
     with pytest.raises(InterruptedRunError):
-        one.run(reached=lambda _world, _plan: pytest.fail("it was asked"))
+        one.run([Asking(lambda _world, _plan: pytest.fail("it was asked"))])
 
 
 def test_each_step_that_was_tried_is_reported(tmp_path):

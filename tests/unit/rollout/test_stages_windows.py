@@ -6,7 +6,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from onebaton.config.schema import Window
-from onebaton.rollout.boundaries import explain_closed
+from onebaton.rollout.staging.boundaries import explain_closed
 
 BERLIN = ZoneInfo("Europe/Berlin")
 

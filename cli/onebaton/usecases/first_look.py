@@ -1,8 +1,7 @@
-"""Right before the leader changes: the new nodes get what the old ones have gained meanwhile."""
+"""Whether what a rollout has examined at its beginning still holds before the leader changes."""
 
 from collections.abc import Collection, Sequence
-from dataclasses import replace
-from functools import partial
+from dataclasses import dataclass, replace
 
 from onebaton.config.inventory import is_accepted
 from onebaton.errors import RefusedError
@@ -11,33 +10,48 @@ from onebaton.model.losses import offer_losses
 from onebaton.model.node import Node
 from onebaton.model.world import World
 from onebaton.rollout.desired import DesiredState
-from onebaton.rollout.plan import plan_restarts
 from onebaton.usecases.change import Change
 from onebaton.usecases.doctor import find_undecided
+from onebaton.usecases.plan import Decision
 
 
-def restart_new_nodes(change: Change, desired: DesiredState, world: World) -> bool:
-    """As early as possible, because each old server that is retired weakens the quorum.
+@dataclass(frozen=True, slots=True)
+class FirstLook:
+    """What a run has examined ``at`` its beginning, by the monotonic clock.
 
-    In a cut-over, the cut restarts the stand-by and the waiting servers.
+    :param lacking: what new nodes lacked when the rollout began, which its first plan has shown.
     """
-    if not plan_restarts(desired, world).steps:
-        return False
-    change.take_steps(partial(plan_restarts, desired), inherits_stop=True)
-    return True
+
+    change: Change
+    decision: Decision
+    at: float
+    lacking: Collection[str] | None
+
+    def is_current(self, valid_s: float, despite: Sequence[str] = ()) -> bool:
+        """Whether it is recent, and no hook and no other kind of step has run since."""
+        context = self.change.context
+        hooks, is_recent = (
+            context.config.stages.hooks,
+            context.clock.monotonic() - self.at < valid_s,
+        )
+        kinds = {step.step_id.partition(":")[0] for step in self.change.recorder.steps}
+        return is_recent and not (kinds - {*despite} or hooks.before or hooks.after)
+
+    def require_nothing_added(self, world: World, *, is_current: bool) -> None:
+        examined = self.decision.examined
+        taken = examined.checkup.undecided if is_current and examined else None
+        if self.change.cloud is not None and self.lacking is not None:
+            _refuse_additions(self.change, self.decision.desired, world, self.lacking, taken)
 
 
-def require_nothing_added(
+def _refuse_additions(
     change: Change,
     desired: DesiredState,
     world: World,
     known: Collection[str],
     taken: Sequence[Undecided] | None,
 ) -> None:
-    """``known`` has what new nodes lacked when the rollout began, which its plan has shown.
-
-    :param taken: an inventory that is still current.
-    """
+    """``taken`` is an inventory that is still current."""
     context = change.context
     members = tuple(member for member in world.members if not _is_new(member.node, desired))
     if taken is None:

@@ -1,0 +1,134 @@
+"""The end of a stage and the beginning of the next: hooks, approval and maintenance window."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+
+from onebaton.config.schema import Stage, Window
+from onebaton.errors import (
+    RefusedError,
+)
+from onebaton.rollout.events import Paused
+from onebaton.rollout.interim import Clearance
+from onebaton.rollout.numbers import StepNumbers
+from onebaton.rollout.plan import Plan
+from onebaton.rollout.stages import CUT, WINDOW_STAGES, Itinerary
+from onebaton.rollout.staging.state import StageStep
+from onebaton.util.plural import plural
+from onebaton.views import StageRow
+
+
+class EndStage(StageStep):
+    def take(self, route: Itinerary) -> Clearance:
+        has_run_hook = any(self._leave(stage, route) for stage in route.over)
+        return Clearance.OBSERVE_AGAIN if has_run_hook else Clearance.GO
+
+    def _leave(self, stage: Stage, route: Itinerary) -> bool:
+        """Run the hook after a stage, and report its end; ``True`` if a hook was run."""
+        progress = self.staging.progress
+        if not progress.has_entered(stage) or stage in progress.ended:
+            return False
+        text = f"the stage {stage} is over; {route.describe_wait()}"
+        self.ctx.reporter.detail(text)
+        self.staging.hooks.run_hook("after", stage)
+        self.staging.note.save(replace(progress, ended=(*progress.ended, stage)))
+        self.runner.events.emit(StageRow(self.ctx.clock.now(), stage, "over", text))
+        self.staging.hooks.notify("stage", text, (), stage)
+        return stage in self.staging.settings.hooks.after
+
+
+@dataclass
+class PauseAfterStage(StageStep):
+    """``--until``; ``finish_command`` resumes the rollout to its end."""
+
+    until: Stage | None
+    numbers: StepNumbers
+    finish_command: str
+
+    def take(self, route: Itinerary) -> Clearance:
+        if not route.remaining or self.until not in route.over:
+            return Clearance.GO
+        left = plural(self.numbers.count_left(), "step is", "steps are")
+        text = f"stopped after the stage {self.until}, as asked: {left} left"
+        self.runner.events.emit(
+            Paused("stopped", self.finish_command, (text, route.describe_wait()))
+        )
+        return Clearance.STOP
+
+
+class BeginStage(StageStep):
+    """Raises RefusedError if a hook refuses, or no window is open."""
+
+    def take(self, route: Itinerary) -> Clearance:
+        if not route.remaining:
+            return Clearance.GO
+        stage, plan = route.remaining[0], route.plan
+        is_begun = self.staging.progress.is_resuming(stage, route.step_ids)
+        if not is_begun and self._needs_approval(stage, route):
+            return self.staging.pause_for_approval(stage, route)
+        changes_leader = plan.steps[0].stage in WINDOW_STAGES
+        if changes_leader or (stage in WINDOW_STAGES and not is_begun):
+            self._require_window(stage, plan)
+        if not is_begun:
+            self._begin(stage, route)
+            if stage in self.staging.settings.hooks.before:
+                # The world may have changed while the hook ran.
+                return Clearance.OBSERVE_AGAIN
+        return Clearance.GO
+
+    def _begin(self, stage: Stage, route: Itinerary) -> None:
+        self.staging.hooks.run_hook("before", stage)
+        progress, now = self.staging.progress, self.ctx.clock.now()
+        approval = progress.approval
+        if approval is not None and approval.stage == stage:
+            text = f"{stage} was approved by {approval.by}"
+            self.ctx.reporter.note(text)
+            self.runner.events.emit(StageRow(approval.at, stage, "approved", text))
+        self.staging.note.save(progress.entering(stage, now, route.step_ids))
+        self.runner.events.emit(StageRow(now, stage, "entered", f"the stage {stage} begins"))
+
+    def _needs_approval(self, stage: Stage, route: Itinerary) -> bool:
+        """Whether an approval is required, and none was given for exactly the steps left now."""
+        progress = self.staging.progress
+        # An earlier stage may have been skipped, because an election happened by itself: if it
+        # needed an approval, that is asked for now.
+        passed = route.stages[: route.stages.index(stage)]
+        asked = {stage, *(other for other in passed if not progress.has_entered(other))}
+        # After a cut the zone has only one server until the second one joins: do not wait then.
+        if asked.isdisjoint(self.staging.settings.approve) or (
+            route.stages is CUT and stage == "joined"
+        ):
+            return False
+        approval = progress.approval
+        if approval is None or approval.stage != stage:
+            return True
+        if approval.steps != route.step_ids:
+            self.ctx.reporter.warn(
+                f"the steps changed since {approval.by} approved them: approve them again"
+            )
+            return True
+        return False
+
+    def _require_window(self, stage: Stage, plan: Plan) -> None:
+        reason = explain_closed(self.staging.settings.opened, self.ctx.clock.now())
+        if reason is None:
+            return
+        raise RefusedError(
+            f"the stage {stage} needs a maintenance window, and none is open",
+            details=[reason, f"it would begin with: {plan.steps[0]}"],
+            resolution="The zone is safe to leave as it is. In that window, run: "
+            f"{self.runner.resume_command}",
+        )
+
+
+def explain_closed(windows: Sequence[Window], at: float) -> str | None:
+    """When the next window opens; ``None`` if one is open, or none is configured."""
+    if not windows or any(window.is_open(at) for window in windows):
+        return None
+    opens, window = min(((w.opens_next(at), w) for w in windows), key=lambda pair: pair[0])
+    moment = datetime.fromtimestamp(opens, window.zone)
+    wait = timedelta(seconds=round(opens - at))
+    return (
+        f"the next one is {window.text}, from {moment:%a %Y-%m-%d %H:%M} {window.zone.key} "
+        f"(in {wait})"
+    )

@@ -1,0 +1,80 @@
+"""What an operator attaches to a rollout: programs around its stages, and the webhook."""
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+
+from onebaton import process
+from onebaton.config.schema import Event, Stage, StagesConfig
+from onebaton.errors import (
+    RefusedError,
+)
+from onebaton.ports import Clock, Reporter
+from onebaton.rollout.desired import DesiredState
+from onebaton.rollout.notices import Notice, Notify
+
+
+@dataclass(slots=True)
+class StageHooks:
+    """Of the run with the name ``run``."""
+
+    run: str
+    desired: DesiredState
+    settings: StagesConfig
+    clock: Clock
+    resume_command: str
+    run_program: Callable[[Sequence[str], Mapping[str, str], float, str], int]
+    webhook: Notify = lambda _notice: None
+
+    def notify(self, event: Event, text: str, details: Sequence[str], stage: str = "") -> None:
+        zone, now = self.desired.zone, self.clock.now()
+        self.webhook(Notice(event, zone, self.run, now, text, stage, tuple(details)))
+
+    def run_hook(self, moment: str, stage: Stage) -> None:
+        hooks = self.settings.hooks
+        command = (hooks.before if moment == "before" else hooks.after).get(stage)
+        if command is None:
+            return
+        variables = {
+            "ONEBATON_MOMENT": moment,
+            "ONEBATON_STAGE": stage,
+            "ONEBATON_ZONE": self.desired.zone,
+            "ONEBATON_RUN": self.run,
+            "ONEBATON_VERSION": self.desired.image.version,
+        }
+        what = f"the hook {moment} the stage {stage}"
+        status = self.run_program(command, variables, hooks.timeout_s, what)
+        if status != 0:
+            raise RefusedError(
+                f"the hook {moment} the stage {stage} exited with status {status}: nothing more "
+                "was done",
+                details=[f"stages.hooks.{moment}.{stage}: {command[0]}"],
+                resolution=f"Fix the cause. To retry the hook: {self.resume_command}",
+            )
+
+
+def run_program(
+    reporter: Reporter,
+    command: Sequence[str],
+    variables: Mapping[str, str],
+    timeout_s: float,
+    what: str,
+) -> int:
+    """Run an operator's hook, show its output, and return its exit status.
+
+    The hook inherits this process's environment, without onebaton's secrets and with ``variables``.
+
+    :raises DeadlineError: on timeout; the hook is killed.
+    :raises UnavailableError: if the hook cannot be started.
+    """
+    reporter.progress(f"{what}: {command[0]}")
+    done = process.run(
+        command,
+        timeout_s=timeout_s,
+        env=variables,
+        check=False,
+        what=what,
+        on_line=lambda line: reporter.note(f"{what}: {line}"),
+    )
+    for line in done.stderr.splitlines():
+        reporter.note(f"{what}: {line}")
+    return done.status

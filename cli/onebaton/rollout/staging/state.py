@@ -1,0 +1,89 @@
+"""What the interim steps of a rollout share: its progress through the stages, and approvals."""
+
+from abc import abstractmethod
+from dataclasses import dataclass, replace
+
+from onebaton.config.schema import Stage, StagesConfig
+from onebaton.model.world import World
+from onebaton.rollout.desired import DesiredState
+from onebaton.rollout.events import Paused
+from onebaton.rollout.interim import Clearance, InterimStep
+from onebaton.rollout.plan import Plan
+from onebaton.rollout.runner import Runner
+from onebaton.rollout.stages import WINDOW_STAGES, Itinerary, itinerary
+from onebaton.rollout.staging.hooks import StageHooks
+from onebaton.rollout.staging.progress import Progress, Waiting
+from onebaton.rollout.steps.step import StepContext
+from onebaton.state.store import Note
+from onebaton.views import StageRow
+
+#: Polling interval during a soak, or while waiting for operations.
+WATCH_EVERY_S = 5.0
+
+
+@dataclass(frozen=True, slots=True)
+class Staging:
+    """One run of a rollout; ``approve_command`` approves the next stage and continues."""
+
+    runner: Runner
+    desired: DesiredState
+    settings: StagesConfig
+    note: Note[Progress]
+    hooks: StageHooks
+    approve_command: str
+
+    @property
+    def progress(self) -> Progress:
+        """The progress of this rollout; a record of another image is ignored."""
+        noted = self.note.load()
+        if noted is None or noted.digest != self.desired.build:
+            return Progress(self.desired.build)
+        return noted
+
+    def pause_for_approval(self, stage: Stage, route: Itinerary, *why: str) -> Clearance:
+        self.request_approval(stage, route)
+        text = f"waits for an approval before the stage {stage}"
+        self.runner.events.emit(StageRow(self.runner.ctx.clock.now(), stage, "waiting", text))
+        left = f"left to do: {'; '.join(map(str, route.plan.steps))}"
+        details = (*why, route.describe_wait(), left)
+        self.runner.events.emit(Paused("waiting", self.approve_command, (text, *details)))
+        self.hooks.notify("waiting", text, details, stage)
+        return Clearance.STOP
+
+    def request_approval(self, stage: Stage, route: Itinerary) -> None:
+        """Record which steps `onebaton continue` will approve."""
+        progress, since = self.progress, self.runner.ctx.clock.now()
+        if progress.waiting is not None and progress.waiting.steps == route.step_ids:
+            since = progress.waiting.since
+        waiting = Waiting(stage, self.hooks.run, since, route.step_ids, self.approve_command)
+        self.note.save(replace(progress, waiting=waiting, approval=None))
+
+
+@dataclass
+class StageStep(InterimStep):
+    """It is skipped while the leader is changing, or a server is down for its swap."""
+
+    staging: Staging
+
+    @property
+    def runner(self) -> Runner:
+        return self.staging.runner
+
+    @property
+    def ctx(self) -> StepContext:
+        return self.staging.runner.ctx
+
+    def run(self, world: World, plan: Plan) -> Clearance:
+        route = itinerary(world, plan, self.staging.desired.build)
+        return Clearance.GO if route.must_continue else self.take(route)
+
+    @abstractmethod
+    def take(self, route: Itinerary) -> Clearance: ...
+
+
+class LeaderChangeStep(StageStep):
+    """It is taken only right before the step that changes the leader."""
+
+    def run(self, world: World, plan: Plan) -> Clearance:
+        is_next = bool(plan.steps) and plan.steps[0].stage in WINDOW_STAGES
+        return super().run(world, plan) if is_next else Clearance.GO
