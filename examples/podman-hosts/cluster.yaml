@@ -14,13 +14,13 @@ zone:
   # Other sources of a secret: env, command, ssm, secretsmanager.
   credentials: {password: {file: secrets/oneadmin}}
 
-# To upgrade, change the version (and the repository, for another series), then run
-# `onebaton bake` and `onebaton rollout`.
+# To upgrade, change the version, then run `onebaton bake`, `onebaton rehearse` for another series,
+# and `onebaton rollout`. The URL can stay: onebaton finds the directory of that release.
 image:
   version: 7.4.0
   repository:
     # Its end selects the system of the nodes. OpenNebula 6.10 needs Debian/12.
-    url: https://downloads.opennebula.io/repo/7.4/Debian/13
+    url: https://downloads.opennebula.io/repo/7.4.0/Debian/13
     suite: stable
     components: [opennebula]
     key: opennebula.asc
