@@ -40,6 +40,7 @@ nav:
       - AWS: aws.md
   - Upgrade:
       - Checklist: upgrade-day.md
+      - Without internet access: offline.md
       - Inventory: inventory.md
       - Cron jobs and timers: jobs.md
       - Firewall: firewall.md
