@@ -62,6 +62,7 @@ nav:
       - Configuration and hooks: configuration.md
       - Staging clones: clones.md
       - Backup and restore: backups.md
+      - Upgrading onebaton itself: upgrade-onebaton.md
   - Automate:
       - Reviewed plans: review.md
       - CI/CD pipelines: pipelines.md
