@@ -40,6 +40,7 @@ nav:
       - AWS: aws.md
   - Upgrade:
       - Checklist: upgrade-day.md
+      - Without internet access: offline.md
       - Inventory: inventory.md
       - Cron jobs and timers: jobs.md
       - Firewall: firewall.md
@@ -61,6 +62,7 @@ nav:
       - Configuration and hooks: configuration.md
       - Staging clones: clones.md
       - Backup and restore: backups.md
+      - Upgrading onebaton itself: upgrade-onebaton.md
   - Automate:
       - Reviewed plans: review.md
       - CI/CD pipelines: pipelines.md
