@@ -78,7 +78,7 @@ def plan_roll(desired: DesiredState, world: World) -> Plan:
     situation = Situation(desired, world)
     if served_cutover(world) and (recovery := plan_recovery(situation)) is not None:
         return recovery
-    refuse_if_any(desired.zone, [*same_schema_only(situation)], again="onebaton plan")
+    refuse_if_any(desired.zone, [*same_schema_only(situation)], retry_command="onebaton plan")
     if situation.cutting:
         cutover.require_continuable(situation)
     elif situation.needs_cut_over:

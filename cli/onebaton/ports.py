@@ -674,7 +674,7 @@ class AutoRestart(Protocol):
     def decide(self, host: SshTarget, *, release: bool) -> bool:
         """Release this successor, or give it up. The first decision counts, and is returned."""
 
-    def give_up(self, host: SshTarget) -> None:
+    def abort_cut(self, host: SshTarget) -> None:
         """Allow the old servers to restart: this node's server is stopped permanently."""
 
     def is_abandoned(self, host: SshTarget) -> bool:

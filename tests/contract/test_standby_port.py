@@ -69,7 +69,7 @@ CALLS: dict[str, Callable[[CutoverPorts, SshTarget], object]] = {
         host, host, host_keys="", after_s=600
     ),
     "cancel_auto_restart": lambda port, host: port.cancel_auto_restart(host),
-    "give_up": lambda port, host: port.give_up(host),
+    "abort_cut": lambda port, host: port.abort_cut(host),
     "is_abandoned": lambda port, host: port.is_abandoned(host),
     "list_alone": lambda port, host: port.list_alone(host, server=ANY),
     "upgrade": lambda port, host: port.upgrade(host, timeout_s=TIMEOUT_S),
@@ -267,7 +267,7 @@ def test_a_server_is_listed_alone(lab, port, new):
 
 def test_a_server_is_not_started_after_the_cut_over_was_aborted(lab, port, new):
     for _ in TWICE:
-        port.give_up(new)
+        port.abort_cut(new)
         assert port.is_abandoned(new)
     with pytest.raises(RefusedError, match="was aborted"):
         port.start(new)
@@ -566,7 +566,7 @@ def test_a_settled_server_leads_without_its_copies(lab, port, new):
 
 
 def test_an_abort_overrides_a_release(port, new):
-    port.give_up(new)
+    port.abort_cut(new)
     assert port.is_abandoned(new)
 
 

@@ -55,7 +55,7 @@ class Stage:
             front_ends=PRODUCTION,
             ssh_port=22,
             watch=Stopwatch(ctx),
-            again="onebaton clone create try",
+            retry_command="onebaton clone create try",
         )
 
     def make(self, source: SshTarget | Dump = SOURCE) -> Production:

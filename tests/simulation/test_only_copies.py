@@ -55,13 +55,13 @@ def test_the_successor_has_the_disks_before_the_leader_stops(zone):
 
 
 def test_a_disk_that_arrives_in_the_last_wait_is_copied_before_the_election(zone):
-    def look_again():
+    def recheck():
         has_waited = not zone.cluster.disks.undeployed
         undeploy(zone.cluster, "z-a2")
         return has_waited
 
     _, leader, successor = (node.host for node in zone.cluster.platform.nodes())
-    FileHandOver(Tool(zone.cluster, desired(3)).ctx.mover, leader, successor).catch_up(look_again)
+    FileHandOver(Tool(zone.cluster, desired(3)).ctx.mover, leader, successor).catch_up(recheck)
     assert read_disks(zone.cluster)["z-a3"] == {"12": "data"}
 
 

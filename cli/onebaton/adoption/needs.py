@@ -100,18 +100,18 @@ class Forecast:
         return origin is not None and origin.fate != "dropped" and users != {"dropped"}
 
     def _judge(self, need: Need) -> Item | None:
-        give_up = Item(need.item, "", "dropped")
+        dropped = Item(need.item, "", "dropped")
         if need.kind == "password":
             doubt = "each new node gives oned a random password, unless database.password is set"
-            return replace(give_up, id=PASSWORD_ITEM, doubt=doubt)
+            return replace(dropped, id=PASSWORD_ITEM, doubt=doubt)
         package = REMOVED_PORTS.get(need.name, "") if need.kind == "port" else need.package
         if is_removed(package, self.version):
             remedy = "Point a proxy at FireEdge's port 2616, which serves the consoles too"
-            return replace(give_up, doubt=f"{describe_removal(package)}. {remedy}")
+            return replace(dropped, doubt=f"{describe_removal(package)}. {remedy}")
         if owner := self.items.get(need.package_item):
             is_lost = owner.fate == "dropped" and self.fate_of(f"package:{package}") != "baked"
             doubt = f"new nodes lack {need.name}: bake package:{package}"
-            return replace(give_up, doubt=doubt) if is_lost else None
+            return replace(dropped, doubt=doubt) if is_lost else None
         return self._judge_path(need) if need.place and not package else None
 
     def _judge_path(self, need: Need) -> Item | None:

@@ -247,7 +247,7 @@ class CloneBuilder:
     """Creates and verifies a clone.
 
     :param front_ends: addresses of production's servers and machines, and its virtual IP.
-    :param again: the command line to repeat, for messages.
+    :param retry_command: the command line to repeat, for messages.
     """
 
     ctx: StepContext
@@ -258,7 +258,7 @@ class CloneBuilder:
     front_ends: tuple[str, ...]
     ssh_port: int
     watch: Stopwatch
-    again: str
+    retry_command: str
 
     @property
     def specs(self) -> tuple[NodeSpec, ...]:
@@ -289,7 +289,7 @@ class CloneBuilder:
         if schema is None:
             raise StepFailedError(
                 f"{self.first.name} holds no OpenNebula database after it was copied",
-                resolution=f"Retry: {self.again}",
+                resolution=f"Retry: {self.retry_command}",
             )
         if schema != required:
             begin = self.ctx.clock.monotonic()
@@ -379,7 +379,7 @@ class CloneBuilder:
         if missing:
             raise StepFailedError(
                 f"nodes of the clone are gone: {', '.join(missing)}",
-                resolution=f"Retry: {self.again}",
+                resolution=f"Retry: {self.retry_command}",
             )
         return present[self.specs[0]]
 

@@ -205,8 +205,8 @@ class SshCloud(Cloud):
             names = {failure.id.partition(":")[2] for failure in doubtful}
             back = _reverse_login_hosts(seen, leader)
             targets = _narrow(read_targets(), names, back)
-            again = self._check(ctx, leader, others, targets, servers, back=back)
-            doubtful = confirmed(doubtful, evaluate(again))
+            rechecked = self._check(ctx, leader, others, targets, servers, back=back)
+            doubtful = confirmed(doubtful, evaluate(rechecked))
         return seen, [*doubtful, *settled]
 
     def _check(

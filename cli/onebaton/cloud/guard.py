@@ -97,12 +97,12 @@ class Cloud(Protocol):
 
 @dataclass(slots=True)
 class CloudGuard:
-    """The checks of one run. ``again`` is the command that repeats the run."""
+    """The checks of one run. ``retry_command`` is the command that repeats the run."""
 
     cloud: Cloud
     ctx: StepContext
     note: Note[Baseline]
-    again: str
+    retry_command: str
     warnings: list[str] = field(default_factory=list)
     #: When each node was last updated and compared.
     _compared: dict[SshTarget, float] = field(default_factory=dict)
@@ -164,7 +164,7 @@ class CloudGuard:
             raise RefusedError(
                 f"the cloud would not work on {names}; the old generation still serves",
                 details=[*list_failures(findings.failures)],
-                resolution=f"{list_remedies(findings.failures)} Then: {self.again}. For another "
+                resolution=f"{list_remedies(findings.failures)} Then: {self.retry_command}. For another "
                 f"image, run `onebaton abort` before the bake. {_offer(findings)}",
                 losses=findings.losses,
             )
@@ -226,7 +226,7 @@ class CloudGuard:
             back = " `onebaton rollback` restores them." if kept and is_cut else ""
             raise CloudError(
                 findings.failures,
-                f"{kept}Then: {self.again}.{back} {_offer(findings)}",
+                f"{kept}Then: {self.retry_command}.{back} {_offer(findings)}",
                 findings.losses,
             )
         if baseline is not None and is_due:

@@ -228,7 +228,7 @@ def _show(answer: Answer, given: _Invocation) -> None:
     elif callable(shown):
         if given.json:
             raise UsageError("--json cannot be combined with --watch", resolution="Leave one out.")
-        console.show_again(shown, every_s=2.0)
+        console.show_refreshing(shown, every_s=2.0)
     elif shown is not None:
         console.show(shown, as_json=given.json, verbose=given.verbose or answer.is_detailed)
 

@@ -42,18 +42,18 @@ class Cut:
     def run(self) -> None:
         phase = self._observe_phase()
         reason = phase.value.format(new=self.new.host.name)
-        give_up = partial(self._give_up, RefusedError(reason))
+        abort = partial(self._abort, RefusedError(reason))
         actions: dict[Phase, Callable[[], None]] = {
             Phase.OLD_SERVES: self.begin,
             Phase.OLD_STOPPING: self.execute_cut,
             Phase.RELEASED: self.release_again,
             Phase.NEW_LEADS: self.finish,
-            Phase.ABANDONED: give_up,
-            Phase.BOTH_MAY_LEAD: give_up,
+            Phase.ABANDONED: abort,
+            Phase.BOTH_MAY_LEAD: abort,
             Phase.BOTH_HAVE_LED: partial(self._refuse_to_choose, reason),
-            Phase.NEW_MASKED: give_up,
-            Phase.COPY_LOST: give_up,
-            Phase.STANDBY_LOST: give_up,
+            Phase.NEW_MASKED: abort,
+            Phase.COPY_LOST: abort,
+            Phase.STANDBY_LOST: abort,
         }
         actions[phase]()
 
@@ -61,7 +61,7 @@ class Cut:
         self.method.prepare()
         with (
             self.method.with_migrators_started(),
-            self.ctx.guard.quiesce(self.world, self.release) as look_again,
+            self.ctx.guard.quiesce(self.world, self.release) as recheck,
         ):
             self.method.files.require_little_left()
             require_leads(self.ctx, self.old.leader)
@@ -69,7 +69,7 @@ class Cut:
                 self.ctx, self.new.host, outgoing=self.old.hosts, after_s=self.downtime.limit_s
             )
             try:
-                look_again()
+                recheck()
             except PostponedError:
                 on_each(self.old.hosts, self.ctx.auto_restart.cancel_auto_restart)
                 raise
@@ -113,7 +113,7 @@ class Cut:
             new = self.new.read_facts()
         except OnebatonError as error:
             if isinstance(error, UnavailableError) or record.cut_index is None:
-                self._give_up(error)
+                self._abort(error)
             raise
         is_abandoned = self.ctx.auto_restart.is_abandoned(self.new.host)
         new_leads = is_released(record, new) and self.new.is_leading()
@@ -131,7 +131,7 @@ class Cut:
             "the new generation, or `onebaton rollback --discard-writes` to keep the old one.",
         )
 
-    def _give_up(self, error: OnebatonError) -> NoReturn:
+    def _abort(self, error: OnebatonError) -> NoReturn:
         self._roll_back(error, never_released=self.downtime.record.cut_index is None)
 
     @contextmanager

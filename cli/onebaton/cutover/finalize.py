@@ -46,7 +46,7 @@ def plan_finalize(world: World, size: int) -> Plan:
     if old:
         names = tuple(node.spec.name for node in old)
         steps.append((Destroy(names), "of the discarded generation, stopped and masked"))
-    refuse_if_any(world.zone.name, found, again="onebaton finalize")
+    refuse_if_any(world.zone.name, found, retry_command="onebaton finalize")
     now = world.quorum
     return Plan(tuple(Transition(step, why, now, now, now) for step, why in steps))
 
@@ -141,12 +141,12 @@ def _incomplete(world: World, last_cutover: CutoverRecord, size: int) -> Iterato
             f"{', '.join(world.vip_holders) or 'no machine'} holds it, {leader.host.name} leads",
             "Check the Raft hooks in oned.conf on these machines.",
         )
-    again = [m.server.name for m in world.members if m.server.address in last_cutover.addresses]
-    if again:
+    listed = [m.server.name for m in world.members if m.server.address in last_cutover.addresses]
+    if listed:
         yield Finding(
             "old-servers-listed",
             "servers of the old generation are in the zone",
-            ", ".join(again),
+            ", ".join(listed),
             "Retire them first: `onebaton rollout`.",
         )
 

@@ -136,7 +136,7 @@ class NewLeader:
             raise StepFailedError(f"{self.server.name} has accepted writes", resolution=remedy)
         # If this run dies now, the old servers start by themselves, although this one was released.
         with suppress(OnebatonError):
-            self.ctx.auto_restart.give_up(self.host)
+            self.ctx.auto_restart.abort_cut(self.host)
 
     def _has_written(self) -> bool:
         return has_written(self.downtime.record, self.read_facts())

@@ -61,7 +61,7 @@ KEPT_LINES = 1000
 
 @dataclass(slots=True)
 class Rehearsal:
-    """One rehearsal of one image; ``again`` is the command that repeats it, for messages.
+    """One rehearsal of one image; ``retry_command`` is the command that repeats it, for messages.
 
     :param isolate: fences the node off from a server, and from all else, and stops its jobs.
     :param revision: of its node; negative.
@@ -70,7 +70,7 @@ class Rehearsal:
     ctx: StepContext
     migrations: Migrations
     desired: DesiredState
-    again: str
+    retry_command: str
     watch: Stopwatch
     isolate: Callable[[SshTarget, SshTarget], None]
     revision: int
@@ -116,12 +116,15 @@ class Rehearsal:
                 "the last cut-over is neither final nor rolled back",
                 details=[f"the old generation is kept: {names}"],
                 resolution="Finish it (`onebaton rollout`, then `onebaton finalize`) or roll it "
-                f"back (`onebaton rollback`); then: {self.again}",
+                f"back (`onebaton rollback`); then: {self.retry_command}",
             )
         if self._clear_leftovers(situation):
             situation = Situation(desired, self.ctx.observe())
         require_gates(
-            situation, but=(same_schema, large_enough), also=(not_too_old,), again=self.again
+            situation,
+            but=(same_schema, large_enough),
+            also=(not_too_old,),
+            retry_command=self.retry_command,
         )
         if situation.new:
             raise RefusedError(
@@ -173,8 +176,8 @@ class Rehearsal:
         has_replica = situation.is_up(spec) and is_seeded(situation, spec)
         begin = ctx.clock.monotonic()
         if blockers:
-            run_step(Destroy(blockers), ctx, situation.world, again=self.again)
-        run_step(Provision((spec,)), ctx, situation.world, again=self.again)
+            run_step(Destroy(blockers), ctx, situation.world, retry_command=self.retry_command)
+        run_step(Provision((spec,)), ctx, situation.world, retry_command=self.retry_command)
         self.watch.since(begin, "one node of the new image", duration.NODE)
         there = replace(situation.world, nodes=tuple(ctx.platform.nodes()))
         host = host_named(there, spec.name)
@@ -186,7 +189,7 @@ class Rehearsal:
         else:
             begin = ctx.clock.monotonic()
             seed = Seed(source.host.name, (spec.name,))
-            run_step(seed, ctx, there, again=self.again)
+            run_step(seed, ctx, there, retry_command=self.retry_command)
             self.watch.since(begin, f"seed from {source.host.name}, without locks", duration.SEED)
         ctx.configure(host, SOLO_ID)
         return source, host
@@ -204,7 +207,7 @@ class Rehearsal:
                     f"{free >> 20} MiB free, {needed >> 20} MiB needed for a database of "
                     f"{size >> 20} MiB"
                 ],
-                resolution=f"Give the nodes of the new image a larger disk, then: {self.again}",
+                resolution=f"Give the nodes of the new image a larger disk, then: {self.retry_command}",
             )
 
     def _clean_up(self, spec: NodeSpec, *, keep: bool) -> None:
@@ -248,7 +251,7 @@ class Rehearsal:
             raise StepFailedError(
                 f"onedb {image.version} cannot determine the schema of the copy on {host.name}",
                 details=[f"status {status}", *output[-5:]],
-                resolution=f"To keep the node for inspection: {self.again} --keep",
+                resolution=f"To keep the node for inspection: {self.retry_command} --keep",
             )
         if status == DATABASE_NEWER:
             raise RefusedError(
@@ -439,7 +442,7 @@ class Rehearsal:
                 f"the image holds no migrator from schema {view.from_schema} to {view.to_schema}",
                 details=run.lines[-4:],
                 resolution="Put opennebula-migration of that release into the package repository, "
-                f"bake again (`onebaton bake`), then: {self.again}",
+                f"bake again (`onebaton bake`), then: {self.retry_command}",
             )
         raise self._onedb_failed("upgrade", run)
 
@@ -447,7 +450,7 @@ class Rehearsal:
         return StepFailedError(
             f"onedb {command} of the copy ended with status {run.status}",
             details=run.lines[-8:],
-            resolution=f"Production is unchanged. To inspect the copy: {self.again} --keep",
+            resolution=f"Production is unchanged. To inspect the copy: {self.retry_command} --keep",
         )
 
 

@@ -119,14 +119,14 @@ NEEDS_REHEARSAL = ("not-rehearsed", "rehearsal-of-other-schema", "rehearsal-too-
 def rehearsed(situation: Situation) -> Iterator[Finding]:
     cut, image = situation.desired.cut, situation.desired.image
     found = cut.rehearsal
-    again = f"Rehearse it: `onebaton rehearse --version {image.version}`."
+    remedy = f"Rehearse it: `onebaton rehearse --version {image.version}`."
     if found is None:
         change = f"the change of the schema to {image.schema}"
         yield Finding(
             "not-rehearsed",
             f"{change if situation.changes_schema else 'the cut-over'} was never rehearsed",
             f"the zone's is {situation.schema}, and there is no rehearsal of {image.short}",
-            again,
+            remedy,
         )
         return
     if found.from_schema != str(situation.schema):
@@ -135,7 +135,7 @@ def rehearsed(situation: Situation) -> Iterator[Finding]:
             "another change of the schema was rehearsed",
             f"{found.kept_as}: {found.from_schema} → {found.to_schema}, to be carried out: "
             f"{situation.schema} → {image.schema}",
-            again,
+            remedy,
         )
     if found.verdict != "cut-over":
         yield Finding(
@@ -152,7 +152,7 @@ def rehearsed(situation: Situation) -> Iterator[Finding]:
             "the rehearsal is too old",
             f"{found.kept_as}: {duration(cut.rehearsal_age_s)} ago, the limit is "
             f"{duration(cut.rehearsal_max_age_s)}",
-            again,
+            remedy,
         )
 
 
@@ -270,7 +270,9 @@ CUT_GATES: tuple[Gate, ...] = (
 
 
 def require_continuable(situation: Situation) -> None:
-    refuse_if_any(situation.desired.zone, [*_not_continuable(situation)], again="onebaton rollout")
+    refuse_if_any(
+        situation.desired.zone, [*_not_continuable(situation)], retry_command="onebaton rollout"
+    )
 
 
 def _not_continuable(situation: Situation) -> Iterator[Finding]:

@@ -15,7 +15,7 @@ from onebaton.model.world import Member
 from onebaton.model.zone import Server, Zone, supports_grpc
 
 _CHANGED = "the zone's server list was changed through the master meanwhile"
-_AGAIN = "Run the same command again to plan from the current state."
+_REPLAN_REMEDY = "Run the same command again to plan from the current state."
 
 
 class Slave(Federated):
@@ -36,7 +36,7 @@ class Slave(Federated):
         self._wait_replicated(leader)
         own = self.api.zone(leader).servers
         if self.api.zone(self.master).servers != theirs:
-            raise RefusedError(_CHANGED, resolution=_AGAIN)
+            raise RefusedError(_CHANGED, resolution=_REPLAN_REMEDY)
         if own != theirs:
             self.zones.publish_servers(self.master, own)
             self._wait_replicated(leader)
@@ -45,7 +45,7 @@ class Slave(Federated):
     def prepare_list_change(self, leader: Member, planned: Zone) -> None:
         settled = self._settle(leader.server.endpoint)
         if settled != planned.servers and not leader.server.is_solo:
-            raise RefusedError(_CHANGED, resolution=_AGAIN)
+            raise RefusedError(_CHANGED, resolution=_REPLAN_REMEDY)
 
     def prepare_addition(self, leader: Member) -> None:
         self._wait_replicated(leader.server.endpoint)

@@ -183,16 +183,16 @@ def nodes(inputs: DriftInputs) -> Iterator[Deviation]:
 
 def _serving(inputs: DriftInputs, node: Node, member: Member | None) -> Iterator[Deviation]:
     name = node.spec.name
-    again = f"`onebaton replace {name}`" if member is not None else "`onebaton rollout`"
+    command = f"`onebaton replace {name}`" if member is not None else "`onebaton rollout`"
     facts = member.facts if member is not None else inputs.world.node_facts.get(name)
     if node.state is NodeState.STOPPED:
-        remedy = f"Start the machine, or re-create it: {again}."
+        remedy = f"Start the machine, or re-create it: {command}."
         yield name, "running", "stopped", remedy
     elif node.state is NodeState.VANISHED:
         found = "recorded, but there is no such machine"
-        yield name, "running", found, f"Re-create it: {again}."
+        yield name, "running", found, f"Re-create it: {command}."
     elif facts is None:
-        remedy = f"Check the machine, or re-create it: {again}."
+        remedy = f"Check the machine, or re-create it: {command}."
         yield name, "answers over ssh", "does not answer", remedy
     elif member is None:
         found = "oned runs outside of the zone" if facts.oned_active else "not in the zone"

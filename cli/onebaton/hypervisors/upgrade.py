@@ -31,7 +31,7 @@ INSPECTED_AT_ONCE = 25
 
 @dataclass(slots=True)
 class FleetUpgrade:
-    """``again`` is the command that resumes the run.
+    """``retry_command`` is the command that resumes the run.
 
     Each observation lists all hosts. A machine is examined once, and again in its wave.
     """
@@ -42,7 +42,7 @@ class FleetUpgrade:
     goal: Goal
     verify: VerifyConfig
     reporter: Reporter
-    again: str
+    retry_command: str
     accepted: Collection[str] = ()
     fleet: Fleet = field(default_factory=lambda: Fleet({}, {}, ""))
     #: The hosts on which the latest canary VM has passed. The parts of one run share it.
@@ -99,7 +99,11 @@ class FleetUpgrade:
 
     def check(self, world: World, others: Iterable[Finding] = ()) -> None:
         """Raise RefusedError for these findings, or else for those of the pre-flight."""
-        refuse_if_any(world.zone.name, [*others] or self.run_preflight(world), again=self.again)
+        refuse_if_any(
+            world.zone.name,
+            [*others] or self.run_preflight(world),
+            retry_command=self.retry_command,
+        )
 
     def run_preflight(self, world: World) -> list[Finding]:
         """Check all hosts, also those that have to wait for ``finalize``."""
@@ -154,7 +158,9 @@ class FleetUpgrade:
         self._examine(leader, (work.host for work in wave.works))
         works = tuple(w for w in wave.works if isinstance(self.fleet.machines[w.host.id], Machine))
         wave = replace(wave, works=works)
-        refuse_if_any(world.zone.name, [*self._check_drains(world, [wave])], again=self.again)
+        refuse_if_any(
+            world.zone.name, [*self._check_drains(world, [wave])], retry_command=self.retry_command
+        )
         Maintenance(
             ctx=ctx,
             pool=self.pool,
@@ -230,7 +236,7 @@ class FleetUpgrade:
                 *(f"the front-end {name} may still be parked" for name in parked),
             ],
             resolution="A failed host stays disabled. Repair it, then resume, which enables it "
-            f"again: {self.again}. {preflight.SKIP}",
+            f"again: {self.retry_command}. {preflight.SKIP}",
         )
 
 

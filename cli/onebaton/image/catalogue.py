@@ -256,8 +256,8 @@ def _problems(key: str, image: Image) -> Sequence[str]:
 
 
 def _remedy(key: str) -> str:
-    again = _REPAIR_COMMANDS[f"{key.partition('/')[0]}/"]
-    return f"Restore the entry from a backup, or remove it and {again} the image again."
+    command = _REPAIR_COMMANDS[f"{key.partition('/')[0]}/"]
+    return f"Restore the entry from a backup, or remove it and {command} the image again."
 
 
 def _key(kind: str, name: str, ending: str = "json") -> str:

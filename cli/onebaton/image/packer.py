@@ -29,7 +29,7 @@ MANIFEST = "manifest.json"
 #: Packer's complete output, in the build directory.
 LOG = "packer.log"
 #: Reruns Packer with the same environment, in the build directory.
-AGAIN = "again.sh"
+RERUN_SCRIPT = "again.sh"
 #: Provisioning scripts print this before each milestone.
 MILESTONE = "## "
 #: The last provisioning script prints this before each forbidden file.
@@ -184,18 +184,18 @@ class Template:
         return artifact
 
     def _failed(self, log: BuildLog, status: int) -> StepFailedError:
-        again = self._rerun_command("build")
+        rerun_command = self._rerun_command("build")
         if log.findings:
             return StepFailedError(
                 "the image would contain forbidden files",
-                details=[*log.findings, again],
+                details=[*log.findings, rerun_command],
                 resolution="Correct the package or the `image.scripts` entry that leaves them "
                 "there; no image was built.",
             )
         what = f"failed with status {status}" if status else "produced no image"
         return StepFailedError(
             f"packer build {what}",
-            details=[*log.last_meaningful, f"full log: {self.directory / LOG}", again],
+            details=[*log.last_meaningful, f"full log: {self.directory / LOG}", rerun_command],
             resolution="Fix the errors above; the bake left nothing behind.",
         )
 
@@ -228,7 +228,7 @@ class Template:
     def _rerun_command(self, command: str) -> str:
         """Write a rerun script (the environment fills a page), and return the command for it."""
         exports = [f"export {key}={shlex.quote(value)}\n" for key, value in self._env().items()]
-        script = self.directory / AGAIN
+        script = self.directory / RERUN_SCRIPT
         script.write_text(
             f"cd {shlex.quote(str(self.directory))} || exit 1\n{''.join(exports)}"
             f'exec {shlex.quote(self.packer.program)} "$@" .\n',

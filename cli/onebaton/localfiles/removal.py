@@ -75,14 +75,14 @@ class RemovalGuard:
             return
         link = self.mover.link(leader, host)
         try:
-            self.mover.fetch(link, lambda path: not self._is_given_up(link.usage, path))
+            self.mover.fetch(link, lambda path: not self._is_loss_accepted(link.usage, path))
         except OnebatonError as error:
             self._require_accepted(host, link.usage, link.pending or paths, error)
 
     def _require_accepted(
         self, host: SshTarget, usage: Usage, paths: Sequence[str], cause: OnebatonError
     ) -> None:
-        if lost := [path for path in paths if not self._is_given_up(usage, path)]:
+        if lost := [path for path in paths if not self._is_loss_accepted(usage, path)]:
             names = name_some([*dict.fromkeys(map(usage.describe, lost))])
             losses = [_name_loss(usage, path) for path in lost]
             raise RefusedError(
@@ -93,7 +93,7 @@ class RemovalGuard:
                 losses=losses,
             ) from cause
 
-    def _is_given_up(self, usage: Usage, path: str) -> bool:
+    def _is_loss_accepted(self, usage: Usage, path: str) -> bool:
         return is_accepted(_name_loss(usage, path), self.accepted)
 
     def _keep_last_spares(

@@ -56,8 +56,8 @@ class BlockedError(RefusedError):
         self.findings = findings
 
 
-def refuse_if_any(zone: str, findings: Sequence[Finding], *, again: str) -> None:
-    """Raise a BlockedError with all findings, if any; ``again`` is the command to retry with."""
+def refuse_if_any(zone: str, findings: Sequence[Finding], *, retry_command: str) -> None:
+    """Raise a BlockedError with all findings, if any; ``retry_command`` is the command to retry with."""
     if not findings:
         return
     count = f"{len(findings)} problems block" if len(findings) > 1 else "1 problem blocks"
@@ -65,5 +65,5 @@ def refuse_if_any(zone: str, findings: Sequence[Finding], *, again: str) -> None
         f"zone {zone}: {count} the next step; nothing more was done",
         findings=findings,
         details=[str(finding) for finding in findings],
-        resolution=f"Once fixed, run: {again}",
+        resolution=f"Once fixed, run: {retry_command}",
     )

@@ -53,12 +53,12 @@ _FAULTS = (StepFailedError, ZoneRefusal, UnavailableError, DeadlineError)
 class StrandedError(StepFailedError):
     """The zone serves, and some operations need their operator."""
 
-    def __init__(self, left: Sequence[Decision], again: str) -> None:
+    def __init__(self, left: Sequence[Decision], retry_command: str) -> None:
         count = plural(len(left), "interrupted operation needs", "interrupted operations need")
         super().__init__(
             f"{count} a decision: {name_some([decision.subject for decision in left], 3)}",
             details=[*map(str, left)],
-            resolution=f"The zone serves. Follow each remedy on the leader, then: {again}",
+            resolution=f"The zone serves. Follow each remedy on the leader, then: {retry_command}",
         )
 
 
@@ -127,7 +127,7 @@ class Recovery:
             own = [op for op in former if kept.may_have(op)]
             free = [op for op in free if op not in own]
             if not own:
-                self._courier.give_up_if_silent(kept)
+                self._courier.forget_if_unreachable(kept)
             elif errors := self._courier.unread.get(kept.id):
                 name = kept.host.name
                 verdict = undecided(

@@ -98,9 +98,11 @@ def _advise_backup(vm: VmOperation, here: Inspection) -> str:
         commands.insert(0, _virsh(vm, vm.place, "resume"))
     elif here.domain and vm.freeze == "AGENT":
         commands.insert(0, _virsh(vm, vm.place, "domfsthaw"))
-    again = f"`onevm backup{' --reset' * vm.is_incremental} -d {vm.backup_datastore} {vm.id}`"
+    backup_command = (
+        f"`onevm backup{' --reset' * vm.is_incremental} -d {vm.backup_datastore} {vm.id}`"
+    )
     warning = ". No other backup may come in between: without a reset it can damage disk and chain"
-    return _run(*commands, _recover(vm, "failure"), again) + warning * vm.is_incremental
+    return _run(*commands, _recover(vm, "failure"), backup_command) + warning * vm.is_incremental
 
 
 def _advise_migration(vm: VmOperation, found: Mapping[Place, Inspection]) -> str:

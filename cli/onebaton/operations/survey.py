@@ -189,8 +189,8 @@ class Survey:
             vms = {int(vm.text or 0) for vm in info.iterfind("BACKING_UP_VMS/ID")} - busy
             is_stuck = any(not self.read_vm(vm).state.startswith("BACKUP") for vm in vms)
             # The job may have gone on to its next VM meanwhile.
-            again = self.read("backupjob.info", int(job)).iterfind("BACKING_UP_VMS/ID")
-            if is_stuck and vms <= {int(vm.text or 0) for vm in again}:
+            current = self.read("backupjob.info", int(job)).iterfind("BACKING_UP_VMS/ID")
+            if is_stuck and vms <= {int(vm.text or 0) for vm in current}:
                 yield Operation(
                     kind="backup job",
                     id=int(job),

@@ -138,8 +138,8 @@ def _decide_hotplug(case: Case) -> Verdict:
         reason = f"its domain has disk {disk.id}"
         if is_attaching:
             return Verdict("completed", reason, (report_success(vm),))
-        again = Call("vm.detach", (vm.id, disk.id))
-        return Verdict("repeated", reason, (report_success(vm),), again)
+        repetition = Call("vm.detach", (vm.id, disk.id))
+        return Verdict("repeated", reason, (report_success(vm),), repetition)
     reason, removal = f"its domain lacks disk {disk.id}", case.delete_disks(disk)
     if is_attaching:
         error = case.show_error("the attachment of a disk")
@@ -174,9 +174,9 @@ def _decide_backup(case: Case) -> Verdict:
         for name in BACKUP_SNAPSHOTS
         if disk.volume and name in case.here.volumes.get(disk.volume.name, ())
     ]
-    again = Call("vm.backup", (vm.id, vm.backup_datastore, False))
+    repetition = Call("vm.backup", (vm.id, vm.backup_datastore, False))
     reason = f"its backup was not recorded; datastore {vm.backup_datastore} may keep a part of it"
-    return Verdict("repeated", reason, (*cleanup, report_failure(vm)), again)
+    return Verdict("repeated", reason, (*cleanup, report_failure(vm)), repetition)
 
 
 RULES: Mapping[str, Callable[[Case], Verdict]] = {

@@ -201,7 +201,7 @@ def show(what: Shown, *, as_json: bool = False, verbose: bool = False) -> None:
     tables.print_tables(what, sys.stdout, verbose=verbose)
 
 
-def show_again(read: Callable[[], Shown], *, every_s: float) -> None:
+def show_refreshing(read: Callable[[], Shown], *, every_s: float) -> None:
     """Refresh a result in place until ^C; this needs a terminal."""
     if not is_live({**os.environ, "CI": ""}, sys.stdout):
         raise UsageError("--watch needs a terminal", resolution="Omit --watch.")

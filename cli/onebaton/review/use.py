@@ -67,7 +67,7 @@ def _to_json(use: Use) -> bytes:
 
 @dataclass
 class SingleUse(Generic[AnyArtefact]):
-    """``_again`` is the command that creates a new plan, for messages."""
+    """``_plan_command`` is the command that creates a new plan, for messages."""
 
     #: What else to do about a plan that has become stale after its first step.
     alternative: ClassVar[str] = ""
@@ -75,7 +75,7 @@ class SingleUse(Generic[AnyArtefact]):
     _file: PlanFile[AnyArtefact]
     _store: Store
     _clock: Clock
-    _again: str
+    _plan_command: str
     _use: Use | None = field(default=None, init=False)
 
     @property
@@ -96,7 +96,7 @@ class SingleUse(Generic[AnyArtefact]):
             raise RefusedError(
                 "the plan was already applied",
                 details=[f"by the run {use.run}, which ended at {moment(use.ended_at)} UTC"],
-                resolution=f"Create a new plan: {self._again}",
+                resolution=f"Create a new plan: {self._plan_command}",
             )
         if use is None and self._clock.now() >= self._file.artefact.expires_at:
             until = f"to begin before {moment(self._file.artefact.expires_at)} UTC"
@@ -133,12 +133,14 @@ class SingleUse(Generic[AnyArtefact]):
         if not found:
             return
         inputs = "one input" if len(found) == 1 else f"{len(found)} inputs"
-        resolution = f"Nothing was changed. Create a new plan and have it reviewed: {self._again}"
+        resolution = (
+            f"Nothing was changed. Create a new plan and have it reviewed: {self._plan_command}"
+        )
         if self._use is not None:
             resolution = (
                 "Every step before this one is complete, and nothing more was done. Check the "
                 "zone (`onebaton status`); then plan the rest again and have that reviewed "
-                f"({self._again}){self.alternative}."
+                f"({self._plan_command}){self.alternative}."
             )
         raise RefusedError(
             f"the plan is stale: {inputs} changed",

@@ -75,10 +75,10 @@ def describe_differences(found: Sequence[Difference] | Unknown) -> tuple[str, ..
 def require_accepted(
     found: Sequence[Difference] | Unknown,
     accepted: AcceptedLosses,
-    again: str,
+    retry_command: str,
     more: Sequence[str] = (),
 ) -> None:
-    """Refuse dangerous differences; ``more`` are further details, and ``again`` is the command."""
+    """Refuse dangerous differences; ``more`` are further details, and ``retry_command`` is the command."""
     is_dangerous = isinstance(found, Unknown) or any(one.is_dangerous for one in found)
     if is_dangerous and not accepted.allows_stale_objects:
         raise RefusedError(
@@ -86,5 +86,5 @@ def require_accepted(
             "could be used twice",
             details=(*more, *describe_differences(found)),
             resolution="The rollback locks these objects, and you have to correct them afterwards. "
-            f"To roll back: {again} --accept-loss {STALE_OBJECTS}",
+            f"To roll back: {retry_command} --accept-loss {STALE_OBJECTS}",
         )

@@ -91,12 +91,12 @@ class Method:
 
 @dataclass(frozen=True)
 class DiscardWrites(Method):
-    """``again`` is the command line that runs it."""
+    """``retry_command`` is the command line that runs it."""
 
     kind = RollbackMethod.DISCARD
     result = "the writes since the cut discarded"
     reversal: Reversal
-    again: str
+    retry_command: str
 
     @contextmanager
     def switching(self, switch: Switch) -> Iterator[Sequence[str]]:
@@ -104,7 +104,7 @@ class DiscardWrites(Method):
         with self.reversal.compare(sides) as comparison, ExitStack() as afterwards:
             found = losses.compare(comparison, sides)
             if is_undecided(switch.world, switch.record):
-                losses.require_accepted(found, switch.ctx.accepted, self.again)
+                losses.require_accepted(found, switch.ctx.accepted, self.retry_command)
             comparison.align()
             afterwards.enter_context(switch.quiesce())
             leader = switch.new.find_leader()

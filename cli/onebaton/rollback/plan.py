@@ -52,7 +52,7 @@ def require_possible(world: World) -> CutoverRecord:
             resolution="A dump of the old database, if there is one, can be restored by hand.",
         )
     found = [*_changed_old_servers(world, last_cutover), *_unstoppable(world, last_cutover)]
-    refuse_if_any(world.zone.name, found, again="onebaton rollback")
+    refuse_if_any(world.zone.name, found, retry_command="onebaton rollback")
     return last_cutover
 
 
@@ -61,7 +61,7 @@ def require_sound_leader(world: World) -> None:
     leader = world.leader
     if leader is not None and leader.comparison is not None and leader.comparison.tables:
         found = diverged_finding(leader, leader.comparison, "The writes are then taken from there.")
-        refuse_if_any(world.zone.name, [found], again="onebaton rollback")
+        refuse_if_any(world.zone.name, [found], retry_command="onebaton rollback")
 
 
 def choose_rollback(world: World) -> RollBack:

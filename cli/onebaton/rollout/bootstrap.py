@@ -60,7 +60,7 @@ def plan_bootstrap(desired: DesiredState, world: World) -> Plan:
     situation = Situation(desired, replace(world, last_cutover=None))
     if (recovery := plan_recovery(situation)) is not None:
         return recovery
-    refuse_if_any(desired.zone, [*_gates(situation)], again="onebaton bootstrap")
+    refuse_if_any(desired.zone, [*_gates(situation)], retry_command="onebaton bootstrap")
     return plan_steps(situation, lambda now: first_of(BOOTSTRAP, now), keeps_quorum=False)
 
 

@@ -55,7 +55,7 @@ class DesiredState:
         free for the next.
     :param preferred_timeout_ms: election timeout of the server that is to lead next.
     :param replacement: a machine that counts as old, whatever it runs.
-    :param given_up: the build that an aborted swap leaves; empty otherwise. Its machines
+    :param aborted_build: the build that an aborted swap leaves; empty otherwise. Its machines
         are swapped even if they are unhealthy.
     :param revoked: why the image must not be used any more; empty if it may.
     :param syncs_hypervisors: their drivers are updated at the end of a rollout.
@@ -73,7 +73,7 @@ class DesiredState:
     cut: CutoverOptions = CutoverOptions()
     replacement: Replacement | None = None
     revoked: str = ""
-    given_up: str = ""
+    aborted_build: str = ""
     syncs_hypervisors: bool = False
     has_web_interface: bool = False
     role: str = "standalone"

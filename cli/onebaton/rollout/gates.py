@@ -702,9 +702,9 @@ def require_gates(
     *,
     but: Collection[Gate] = (),
     also: Collection[Gate] = (),
-    again: str = "onebaton plan",
+    retry_command: str = "onebaton plan",
 ) -> None:
     """Check all gates except ``but``, plus ``also``; raise a RefusedError with any findings."""
     counted = (*(gate for gate in GATES if gate not in but), *also)
     found = [finding for gate in counted for finding in gate(situation)]
-    refuse_if_any(situation.desired.zone, found, again=again)
+    refuse_if_any(situation.desired.zone, found, retry_command=retry_command)

@@ -54,7 +54,7 @@ def plan_removal(desired: DesiredState, goal: RolloutRecord, lost: Member, world
     if (member := find(situation)) is not None:
         gates = (no_cutover_in_progress, one_leader, enabled, quorum_holds)
         found = [*_is_lost(member), *(finding for gate in gates for finding in gate(situation))]
-        refuse_if_any(desired.zone, found, again=f"onebaton replace {lost.host.name}")
+        refuse_if_any(desired.zone, found, retry_command=f"onebaton replace {lost.host.name}")
     return plan_steps(situation, choose)
 
 

@@ -89,13 +89,13 @@ def find_member(world: World, name: str) -> Member:
 # servers are left, because they could not survive a failure; a smaller desired size lowers that.
 
 
-def plan_abort(given_up: DesiredState, world: World) -> Plan:
+def plan_abort(aborted: DesiredState, world: World) -> Plan:
     """Plan to remove the servers and nodes of the abandoned rollout; empty if there are none."""
     # An abort does not need the virtual IP, and may be the way to repair it.
-    situation = Situation(given_up, replace(world, vip_problem=""))
+    situation = Situation(aborted, replace(world, vip_problem=""))
     if next_in_abort(situation) is None:
         return Plan()
-    refuse_if_any(given_up.zone, [*_against_abort(situation)], again="onebaton abort")
+    refuse_if_any(aborted.zone, [*_against_abort(situation)], retry_command="onebaton abort")
     return plan_steps(situation, next_in_abort)
 
 
@@ -106,21 +106,21 @@ def plan_swap_back(former: DesiredState, world: World) -> Plan:
     however many were swapped.
 
     :param former: the zone on the image it began with (:func:`find_former`), even if that is
-        older or was revoked; ``given_up`` is set.
+        older or was revoked; ``aborted_build`` is set.
     """
     situation = Situation(former, world)
-    again = "onebaton abort"
-    refuse_if_any(former.zone, [*not_cut_over(situation)], again=again)
-    require_gates(situation, but=(not_older, not_revoked), again=again)
+    retry_command = "onebaton abort"
+    refuse_if_any(former.zone, [*not_cut_over(situation)], retry_command=retry_command)
+    require_gates(situation, but=(not_older, not_revoked), retry_command=retry_command)
     return plan_steps(situation, next_in_roll)
 
 
-def find_former(given_up: DesiredState, world: World) -> NodeSpec:
+def find_former(aborted: DesiredState, world: World) -> NodeSpec:
     """A node with an unfinished swap's original build, which the unswapped machines still have."""
     specs = (m.node.spec for m in world.members if m.node is not None)
-    former = {spec.build: spec for spec in specs if spec.build != given_up.build}
+    former = {spec.build: spec for spec in specs if spec.build != aborted.build}
     if len(former) != 1:
-        image = given_up.image
+        image = aborted.image
         raise RefusedError(
             f"every server runs {image.short}"
             if not former
@@ -269,7 +269,7 @@ def plan_park(desired: DesiredState, world: World, name: str) -> Plan:
     if next_in_parking(situation, name) is None:
         return Plan()
     found = _against_parking(situation, find_member(world, name))
-    refuse_if_any(desired.zone, [*found], again=f"onebaton park {name}")
+    refuse_if_any(desired.zone, [*found], retry_command=f"onebaton park {name}")
     return plan_steps(situation, lambda now: next_in_parking(now, name))
 
 
@@ -277,7 +277,7 @@ def plan_unpark(desired: DesiredState, world: World, name: str) -> Plan:
     """Plan to return this server to service; empty if it is not parked."""
     situation = Situation(desired, world)
     found = _against_unparking(situation, find_member(world, name))
-    refuse_if_any(desired.zone, [*found], again=f"onebaton unpark {name}")
+    refuse_if_any(desired.zone, [*found], retry_command=f"onebaton unpark {name}")
     return plan_steps(situation, lambda now: _next_in_unparking(now, name))
 
 
@@ -407,11 +407,15 @@ def size_of(world: World, replacement: Replacement) -> int:
 def plan_replace(desired: DesiredState, world: World) -> Plan:
     """Plan to replace the machine ``desired.replacement``, from the image that the zone runs."""
     situation = Situation(desired, world)
-    again = f"onebaton replace {desired.replacement.name if desired.replacement else 'NODE'}"
+    retry_command = (
+        f"onebaton replace {desired.replacement.name if desired.replacement else 'NODE'}"
+    )
     found = [*no_cutover_in_progress(situation), *_of_one_image(situation)]
-    refuse_if_any(desired.zone, found, again=again)
+    refuse_if_any(desired.zone, found, retry_command=retry_command)
     without = (places_free, large_enough, one_vip)
-    require_gates(situation, but=without, also=(others_healthy, vip_on_leader), again=again)
+    require_gates(
+        situation, but=without, also=(others_healthy, vip_on_leader), retry_command=retry_command
+    )
     return plan_steps(situation, lambda now: first_of(REPLACEMENT, now))
 
 

@@ -195,7 +195,11 @@ class Runner:
             stopped = f"stopped in the middle of a step, which can be repeated: {step}"
             with self._journalled(stopped, step.id):
                 is_left, proved = run_step(
-                    step, ctx, world, again=self.resume_command, may_repeat=self._may_verify_again
+                    step,
+                    ctx,
+                    world,
+                    retry_command=self.resume_command,
+                    may_repeat=self._may_verify_again,
                 )
             outcome = "done" if is_left else "skipped"
         except (InterruptedRunError, PostponedError):

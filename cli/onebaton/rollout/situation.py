@@ -301,7 +301,7 @@ class Situation:
             return False
         if node.spec.build == self.desired.build:
             return member.facts is not None or member.raft is None
-        return node.spec.build == self.desired.given_up
+        return node.spec.build == self.desired.aborted_build
 
     @property
     def exceeds_desired_size(self) -> bool:

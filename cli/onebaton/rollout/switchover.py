@@ -117,14 +117,14 @@ def begin_switchover(
     )
 
 
-def plan_switchover(situation: Switchover, pending: PendingChanges, *, again: str) -> Plan:
-    """Plan the rest of a switchover; ``again`` is the command that a refusal names."""
+def plan_switchover(situation: Switchover, pending: PendingChanges, *, retry_command: str) -> Plan:
+    """Plan the rest of a switchover; ``retry_command`` is the command that a refusal names."""
     desired, world, old = situation.desired, situation.world, situation.old_leader
     if situation.parks and old is not None and parked(old):
         return plan_park(desired, world, old.host.name)
-    refuse_if_any(desired.zone, [*_no_other_change(world, pending)], again=again)
+    refuse_if_any(desired.zone, [*_no_other_change(world, pending)], retry_command=retry_command)
     _require_switchable(world)
-    require_gates(situation, but=_IMAGE_GATES, again=again)
+    require_gates(situation, but=_IMAGE_GATES, retry_command=retry_command)
     return plan_steps(situation, lambda now: _next_step(replace(situation, world=now.world)))
 
 

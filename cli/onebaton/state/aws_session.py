@@ -121,7 +121,7 @@ class FaultMessage:
     error: type[OnebatonError] = UnavailableError
 
 
-_AGAIN = "then run the same command again to resume."
+_THEN_RESUME = "then run the same command again to resume."
 
 
 def _common_messages(section: str, *, denied: str) -> dict[str, FaultMessage]:
@@ -148,12 +148,12 @@ def _common_messages(section: str, *, denied: str) -> dict[str, FaultMessage]:
         "clock": FaultMessage(
             "this machine's clock is wrong", "Set the clock, then run the same command again."
         ),
-        "busy": FaultMessage("the service is overloaded", f"Wait a while, {_AGAIN}"),
-        "broken": FaultMessage("the service failed", f"Wait or check its status, {_AGAIN}"),
+        "busy": FaultMessage("the service is overloaded", f"Wait a while, {_THEN_RESUME}"),
+        "broken": FaultMessage("the service failed", f"Wait or check its status, {_THEN_RESUME}"),
         "unreached": FaultMessage(
             "the service cannot be reached",
             f"Check the service, the network, and {section}.endpoint_url and {section}.region in "
-            f"cluster.yaml, {_AGAIN}",
+            f"cluster.yaml, {_THEN_RESUME}",
         ),
         "no region": FaultMessage(
             "the region is not known", f"Set {section}.region in cluster.yaml."
@@ -178,12 +178,14 @@ _PLATFORM_MESSAGES = {
         "something that cluster.yaml names does not exist",
         "Correct the ids under `platform` in cluster.yaml, and its region.",
     ),
-    "used": FaultMessage("it is still in use", f"Remove the dependent resources, {_AGAIN}"),
+    "used": FaultMessage("it is still in use", f"Remove the dependent resources, {_THEN_RESUME}"),
     "capacity": FaultMessage(
         "there is no capacity for this instance type",
-        f"Choose another platform.instance_type or other subnets, or wait a while, {_AGAIN}",
+        f"Choose another platform.instance_type or other subnets, or wait a while, {_THEN_RESUME}",
     ),
-    "limit": FaultMessage("the account's limit is reached", f"Request a quota increase, {_AGAIN}"),
+    "limit": FaultMessage(
+        "the account's limit is reached", f"Request a quota increase, {_THEN_RESUME}"
+    ),
 }
 _S3_MESSAGES = {
     **_common_messages(

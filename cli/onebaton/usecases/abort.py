@@ -76,5 +76,5 @@ def plan_abort(context: Context, begun: DesiredState, world: World) -> Plan:
             details=[former.image_digest],
             resolution=repair.RESUME_ROLLOUT,
         )
-    back = replace(begun, image=image, revision=former.revision, given_up=begun.build)
+    back = replace(begun, image=image, revision=former.revision, aborted_build=begun.build)
     return repair.plan_swap_back(back, world)

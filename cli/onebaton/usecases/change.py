@@ -214,9 +214,9 @@ class Change:
             return ()
         world = observe(self.context)
         self.cloud.warnings += update_prometheus(self.context, world)
-        self.cloud.again = self.context.options.command_line(retry or self.command)
+        self.cloud.retry_command = self.context.options.command_line(retry or self.command)
         if strict or self.cloud.is_due(world):
-            with self.reporting_failure(self.cloud.again, notes):
+            with self.reporting_failure(self.cloud.retry_command, notes):
                 self.cloud.verify(world, self.recorder, strict=strict)
         return tuple(self.cloud.warnings)
 

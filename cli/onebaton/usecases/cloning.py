@@ -278,7 +278,7 @@ def make_builder(context: Context, copy: Context, world: World | None) -> CloneB
         front_ends=tuple(sorted(addresses)),
         ssh_port=config.ssh.port,
         watch=Stopwatch(ctx),
-        again=context.options.command_line(f"clone create {copy.options.clone}"),
+        retry_command=context.options.command_line(f"clone create {copy.options.clone}"),
     )
 
 

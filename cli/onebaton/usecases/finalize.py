@@ -75,7 +75,7 @@ def _check_old_front_ends(context: Context, world: World) -> frozenset[int]:
     upgrade.check(world)
     waves = upgrade.plan(world)
     for wave in waves:
-        require_window(context, wave, upgrade.again)
+        require_window(context, wave, upgrade.retry_command)
         context.reporter.note(f"afterwards: {wave}")
     for effect in upgrade.list_side_effects():
         context.reporter.note(f"afterwards: {effect}")

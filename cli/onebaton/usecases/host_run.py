@@ -59,14 +59,14 @@ def list_host_warnings(upgrade: FleetUpgrade, waves: Sequence[Wave]) -> tuple[st
     return tuple(warnings)
 
 
-def require_window(context: Context, wave: Wave, again: str) -> None:
+def require_window(context: Context, wave: Wave, retry_command: str) -> None:
     """Drivers follow the leader at any time, and hosts that are out of service do not wait."""
     reason = explain_closed(context.config.stages.opened, context.clock.now())
     if reason is not None and not (wave.is_drivers_only or wave.is_resumed):
         raise RefusedError(
             "the hypervisors' upgrade needs a maintenance window, and none is open",
             details=[reason, f"it would begin with: {wave}"],
-            resolution=f"In that window, run: {again}",
+            resolution=f"In that window, run: {retry_command}",
         )
 
 
@@ -120,7 +120,7 @@ class HostRun:
             upgrade.observe(world)
             waves = upgrade.plan(world)
             for wave in waves[:1]:
-                require_window(self._context, wave, upgrade.again)
+                require_window(self._context, wave, upgrade.retry_command)
             return WavePlan(as_transitions(waves, world.quorum, partial(upgrade.execute, self)))
 
         for effect in upgrade.list_side_effects():

@@ -75,8 +75,8 @@ class RecoveryRun:
         notes = [*self.context.mover.warnings, *self.context.courier.notes]
         notes += [f"interrupted: {decision}" for decision in self._decisions]
         if self._left:
-            again = self.context.options.command_line("recover")
-            notes.append(f"possibly stranded by an earlier failover: {self._left}. See `{again}`")
+            command = self.context.options.command_line("recover")
+            notes.append(f"possibly stranded by an earlier failover: {self._left}. See `{command}`")
         return tuple(notes)
 
     def require_decided(self) -> None:

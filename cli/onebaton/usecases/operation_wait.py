@@ -52,7 +52,7 @@ class OperationWait(InterimStep):
                 break
             is_hopeless = guard.is_blind and self.allowed_s is None
             if is_hopeless or clock.monotonic() - self._since >= limit_s:
-                self._give_up(running, interrupting)
+                self._interrupt_or_refuse(running, interrupting)
                 break
             text = (
                 f"waiting up to {limit_s:g} s for operations that the leader change would abort: "
@@ -75,7 +75,7 @@ class OperationWait(InterimStep):
             command = "rollback" if is_rollback else "switchover"
         return replace(self.options, interrupts_operations=True).command_line(command)
 
-    def _give_up(self, running: str, interrupting: str) -> None:
+    def _interrupt_or_refuse(self, running: str, interrupting: str) -> None:
         if self.allowed_s is None:
             raise RefusedError(
                 f"the leader change would abort running operations: {running}",

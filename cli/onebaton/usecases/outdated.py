@@ -48,7 +48,7 @@ def compare_repository(context: Context, target: Target, world: World, plan: Pla
             refusals.append(unbaked)
     if plan.steps and context.config.configuration is not None:
         refusals += dict.fromkeys(find_conflicts(context, image, read_servers(context, world)))
-    refuse_if_any(context.config.zone.name, refusals, again="onebaton plan")
+    refuse_if_any(context.config.zone.name, refusals, retry_command="onebaton plan")
     changes, catalogue = revisions.describe(nodes), context.catalogue
     for digest in sorted({node.spec.image_digest for node in nodes} - {image.digest}):
         if (former := catalogue.by_digest(digest)) and (inputs := catalogue.inputs(former)):

@@ -166,7 +166,7 @@ def read_settings(options: Options) -> dict[str, str]:
 def _plan_steps(context: Context, target: Target, world: World) -> Decision:
     desired = target.choose(world)
     findings = [*context.notes.read_pending().against_rollout(desired, world)]
-    refuse_if_any(desired.zone, findings, again="onebaton plan")
+    refuse_if_any(desired.zone, findings, retry_command="onebaton plan")
     plan = plan_roll(desired, world)
     differences = compare_repository(context, target, world, plan)
     durations = read_durations(context, desired.cut.rehearsal)
@@ -185,7 +185,7 @@ def _ask_doctor(
         return None
     context.reporter.progress(f"examining the zone for {WATCHED_S:g} s")
     inputs = collect_inputs(context, desired, settled, window_s=WATCHED_S)
-    refuse_if_any(desired.zone, find_blockers(inputs), again="onebaton plan")
+    refuse_if_any(desired.zone, find_blockers(inputs), retry_command="onebaton plan")
     return inputs
 
 

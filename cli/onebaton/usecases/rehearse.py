@@ -80,7 +80,7 @@ def _require_container_storage(context: Context, retry: str) -> None:
     """A rollout gets this refusal from the doctor."""
     endpoint = leader_of(observe(context)).server.endpoint
     obstacles = read_container_obstacles(context.open_api(60.0), endpoint)
-    refuse_if_any(context.config.zone.name, obstacles, again=retry)
+    refuse_if_any(context.config.zone.name, obstacles, retry_command=retry)
 
 
 def _require_storable(context: Context, retry: str) -> None:
@@ -89,7 +89,7 @@ def _require_storable(context: Context, retry: str) -> None:
         context.reporter.progress(f"examining the database of {address}")
         found = context.examiner.examine([SshTarget(address, address)])[address]
         problems = find_sqlite_problems(address, found) if isinstance(found, Examination) else ()
-        refuse_if_any(context.config.zone.name, [*problems], again=retry)
+        refuse_if_any(context.config.zone.name, [*problems], retry_command=retry)
 
 
 def rehearse_in_clone(context: Context, name: str | None, *, keep: bool) -> RehearsalView:

@@ -14,7 +14,7 @@ from onebaton.rollout.plan import Plan
 from onebaton.rollout.repair import begin_replacement, find_member, plan_replace, size_of
 from onebaton.rollout.steps.provision import Destroy
 from onebaton.rollout.steps.retire import Discard, Fence
-from onebaton.rollout.steps.step import AGAIN
+from onebaton.rollout.steps.step import REPLAN_REMEDY
 from onebaton.usecases.change import begin_change
 from onebaton.usecases.observation import observe
 from onebaton.usecases.target import Target, find_present_image
@@ -32,7 +32,7 @@ def replace_node(context: Context, node: str) -> ReportView:
     with begin_change(context, f"replace {node}") as change:
         desired, world = change.target.desired_or_unbaked, observe(context)
         if _choose_removal(context, desired, world, node) is not None:
-            raise RefusedError("a rollout has begun meanwhile", resolution=AGAIN)
+            raise RefusedError("a rollout has begun meanwhile", resolution=REPLAN_REMEDY)
         replacement = _choose_machine(context, desired, world, node)
         decide = partial(_plan, context, desired, replacement)
         if decide(world).steps:

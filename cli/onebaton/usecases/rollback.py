@@ -176,16 +176,16 @@ def _choose_method(
         return KeepWrites(context.reversal, partial(old_servers.require_cloud, context))
     if kind is RollbackMethod.RESTART:
         return Method()
-    again = context.options.command_line(command)
+    retry_command = context.options.command_line(command)
     if is_undecided(world, record):
         sides = find_sides(world, record)
         lost = (*reasons, *losses.lost_writes(sides, context.databases))
         with context.reversal.compare(sides) as comparison:
             found = losses.compare(comparison, sides)
-        losses.require_accepted(found, context.accepted, again, lost)
+        losses.require_accepted(found, context.accepted, retry_command, lost)
         for line in (*lost, *losses.describe_differences(found)):
             context.reporter.note(line)
-    return DiscardWrites(context.reversal, again)
+    return DiscardWrites(context.reversal, retry_command)
 
 
 def _explain_discarding(context: Context, world: World, record: CutoverRecord) -> Sequence[str]:

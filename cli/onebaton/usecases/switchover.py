@@ -34,13 +34,13 @@ def switch_over(context: Context, node: str | None = None) -> ReportView:
         # Without NODE any follower will do.
         is_moved = name == record.successor or (node is None and name != record.leader)
         if leader is None or not is_moved:
-            again = change.resume_command
+            retry_command = change.resume_command
             failure = StepFailedError(
                 f"{title}, instead of {record.successor}",
                 details=["there was an election that the successor did not win"],
-                resolution=f"Check `onebaton status`. To switch over again: {again}",
+                resolution=f"Check `onebaton status`. To switch over again: {retry_command}",
             )
-            change.recorder.record_failure(failure, again)
+            change.recorder.record_failure(failure, retry_command)
         try:
             report = change.report(title)
         except StrandedError:
@@ -74,8 +74,8 @@ def choose_switchover(
 
 
 def make_planner(context: Context, command: str) -> Callable[[Switchover], Plan]:
-    pending, again = context.notes.read_pending(), context.options.command_line(command)
-    return lambda situation: plan_switchover(situation, pending, again=again)
+    pending, retry_command = context.notes.read_pending(), context.options.command_line(command)
+    return lambda situation: plan_switchover(situation, pending, retry_command=retry_command)
 
 
 def carry_out_switchover(change: Change, situation: Switchover) -> None:

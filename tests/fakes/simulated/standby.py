@@ -364,7 +364,7 @@ class FakeStandBy:
                 machine.given_up = not release
         return not machine.given_up
 
-    def give_up(self, host: SshTarget) -> None:
+    def abort_cut(self, host: SshTarget) -> None:
         with self._cluster.change(f"give up {host.name}"):
             self._asked(host).given_up = True
 

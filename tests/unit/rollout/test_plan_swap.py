@@ -223,7 +223,9 @@ def test_what_is_wrong_with_a_new_machine_does_not_keep_it_from_being_swapped_ba
         "does not start": "join:z-a2",
         "lags": "-",
     }[harm]
-    lab.desired = replace(desired(3, "swap", of=image("6.10.0")), given_up=lab.desired.image.digest)
+    lab.desired = replace(
+        desired(3, "swap", of=image("6.10.0")), aborted_build=lab.desired.image.digest
+    )
     assert (
         ids(plan_swap_back(lab.desired, lab.observe()))
         == [
@@ -267,7 +269,7 @@ def test_a_half_done_swap_is_swapped_back_though_its_first_image_is_older():
     for _ in range(5):
         lab.do(plan_roll(lab.desired, lab.observe()).steps[0])
         lab.write(10)
-    old = replace(desired(3, "swap", of=image("6.10.0")), given_up=lab.desired.image.digest)
+    old = replace(desired(3, "swap", of=image("6.10.0")), aborted_build=lab.desired.image.digest)
     lab.desired = old
     with pytest.raises(RefusedError, match="nothing more was done"):
         plan_roll(old, lab.observe())

@@ -173,17 +173,17 @@ def test_the_prompt_shows_what_is_recreated():
     lab = zone(desired(3, "swap"))
     forward(lab, 5)
     former = replace(
-        desired(3, "swap", of=image("6.10.0")), given_up=former_of(lab.desired, lab.observe())
+        desired(3, "swap", of=image("6.10.0")), aborted_build=former_of(lab.desired, lab.observe())
     )
     assert describe_abort(plan_swap_back(former, lab.observe())) == (
         "re-create z-a3, z-a2 from their previous image, one at a time"
     )
 
 
-def former_of(given_up: DesiredState, world: World) -> str:
+def former_of(aborted: DesiredState, world: World) -> str:
     """The digest that is abandoned, once the original one was derived from the machines."""
-    assert find_former(given_up, world).build == "sha256:6.10.0"
-    return given_up.image.digest
+    assert find_former(aborted, world).build == "sha256:6.10.0"
+    return aborted.image.digest
 
 
 def test_there_is_nothing_to_swap_back_to_once_every_machine_is_new():

@@ -101,7 +101,9 @@ class NodeChanges(NodeEdits):
         merge = Merge(overlay, origin, edited, fresh, accepted)
         # A node that only takes the place of another gets the edits as they are.
         if overlay != merge.applied.overlay:
-            refuse_if_any(self.config.zone.name, [*merge.find_conflicts()], again="onebaton plan")
+            refuse_if_any(
+                self.config.zone.name, [*merge.find_conflicts()], retry_command="onebaton plan"
+            )
         if source is not None:
             edited = self._migrate(edited, fresh, source, targets[0], accepted)
         found = configuration.inherit(edited, fresh, accepted)

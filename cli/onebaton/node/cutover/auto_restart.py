@@ -36,7 +36,7 @@ class SshAutoRestart:
             successor=successor.name,
             decide=f"{DECISION}decide given-up",
             if_released=start if is_incoming else ":",
-            if_given_up=nodes.script("node/service/end_waiting.sh") if is_incoming else start,
+            if_aborted=nodes.script("node/service/end_waiting.sh") if is_incoming else start,
         )
         text = nodes.script(
             "node/cutover/safeguard.sh", address=address, return_script=return_script
@@ -51,8 +51,8 @@ class SshAutoRestart:
         text = f"{DECISION}decide {'released' if release else 'given-up'}"
         return self.nodes.run(host, text, "deciding which servers serve").strip() == "released"
 
-    def give_up(self, host: SshTarget) -> None:
-        self.nodes.run(host, f"{DECISION}give_up", "aborting the cut-over")
+    def abort_cut(self, host: SshTarget) -> None:
+        self.nodes.run(host, f"{DECISION}abort_cut", "aborting the cut-over")
 
     def is_abandoned(self, host: SshTarget) -> bool:
         command = "cat /var/lib/onebaton-cut/decision 2>/dev/null || true"

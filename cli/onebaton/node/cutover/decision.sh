@@ -44,7 +44,7 @@ decide_released() {
 }
 
 # On the new node: its server will not lead, even if it was released before.
-give_up() {
+abort_cut() {
   local file=/var/lib/onebaton-cut/decision
   mkdir -p "${file%/*}"
   echo given-up > $file.new

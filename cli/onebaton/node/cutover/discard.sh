@@ -7,7 +7,7 @@ source decision.sh
 
 mask_unit
 end_at_once
-give_up
+abort_cut
 # A migrator that hangs would keep the run waiting, long after the cut-over was rolled back.
 kill_matching -u oneadmin -f '/onedb upgrade '
 drop_databases "$user" "$replica" "$change_log" "$batch"

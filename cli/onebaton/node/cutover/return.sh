@@ -2,7 +2,7 @@
 # After after_s seconds, ask the next leader's machine which generation serves, and act on that.
 : "${after_s:?}" "${successor:?}"
 # Scripts: to decide there, and for each decision on this machine.
-: "${decide:?}" "${if_released:?}" "${if_given_up:?}"
+: "${decide:?}" "${if_released:?}" "${if_aborted:?}"
 source ask_new_node.sh
 
 set -uo pipefail
@@ -14,6 +14,6 @@ done
 echo "the cut to $successor is $decision"
 case $decision in
   released) bash -euo pipefail -c "$if_released";;
-  given-up) bash -euo pipefail -c "$if_given_up";;
+  given-up) bash -euo pipefail -c "$if_aborted";;
 esac
 rm -f /var/lib/onebaton/return /var/lib/onebaton-cut/host-keys

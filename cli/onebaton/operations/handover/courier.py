@@ -154,7 +154,7 @@ class Courier:
         for text in notes:
             self.reporter.note(text)
 
-    def give_up_if_silent(self, kept: KeptDrivers) -> None:
+    def forget_if_unreachable(self, kept: KeptDrivers) -> None:
         """For a machine on whose results no VM and no image depends any longer."""
         if self._is_silent(kept):
             self._forget(kept)

@@ -95,15 +95,15 @@ class FileHandOver:
             "command again.",
         )
 
-    def catch_up(self, look_again: Callable[[], bool]) -> None:
+    def catch_up(self, recheck: Callable[[], bool]) -> None:
         """Right before an election, which waits for no copy.
 
-        :param look_again: returns whether an operation may have ended since the last round.
+        :param recheck: returns whether an operation may have ended since the last round.
         """
         for _ in range(MAX_ROUNDS + 1):
             self.require_little_left()
             is_changed = self._send(deletes=True)
-            if not look_again() and not is_changed:
+            if not recheck() and not is_changed:
                 return
 
     def finish(self, time_left: Callable[[], float]) -> None:

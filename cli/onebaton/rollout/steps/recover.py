@@ -16,7 +16,7 @@ from onebaton.model.node import SshTarget
 from onebaton.model.world import Member, World
 from onebaton.model.zone import RaftState, Server
 from onebaton.rollout.steps.proof import wait_leads_alone, write_once
-from onebaton.rollout.steps.step import AGAIN, Step, StepContext, desired_nodes, host_of
+from onebaton.rollout.steps.step import REPLAN_REMEDY, Step, StepContext, desired_nodes, host_of
 
 #: A leader that applies no record of its log in this many seconds has no quorum.
 STALLED_S = 2.0
@@ -71,7 +71,9 @@ class Recover(Step):
         second = next(m.facts for m in world.members if m.server == self.failed)
         is_seen_down = second is not None and not second.oned_active
         if not is_seen_down and not _is_stalled(ctx, host_of(world, self.server)):
-            raise RefusedError(f"{self.server.name} is not seen without a quorum", resolution=AGAIN)
+            raise RefusedError(
+                f"{self.server.name} is not seen without a quorum", resolution=REPLAN_REMEDY
+            )
         return True
 
     def apply(self, ctx: StepContext, world: World) -> None:

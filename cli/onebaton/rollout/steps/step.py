@@ -43,7 +43,7 @@ from onebaton.rollout.steps.quiet import OperationGuard
 from onebaton.state.store import Note
 from onebaton.views import PartRow
 
-AGAIN = "Run the same command again to plan from the current state."
+REPLAN_REMEDY = "Run the same command again to plan from the current state."
 #: How often a step, or its verification, is repeated after a connection has failed.
 MAX_REPEATS = 3
 
@@ -261,7 +261,7 @@ def run_step(
     ctx: StepContext,
     world: World,
     *,
-    again: str = "the same command",
+    retry_command: str = "the same command",
     may_repeat: Callable[[UnavailableError], bool] = lambda _error: False,
 ) -> tuple[bool, str | None]:
     """Check, apply and verify a step; returns whether it was applied, and what was proved.
@@ -274,7 +274,7 @@ def run_step(
         raise RefusedError(
             f"the next step must not be taken now: {error.message}",
             details=[f"the step: {step}", *error.details],
-            resolution=f"Check `onebaton status`. To plan again and resume: {again}",
+            resolution=f"Check `onebaton status`. To plan again and resume: {retry_command}",
         ) from error
     if is_needed:
         ctx.emit(Applying(step))
@@ -302,7 +302,7 @@ def require_leads(ctx: StepContext, leader: Server) -> RaftStatus:
     if not leader.leads_in(status.state):
         raise RefusedError(
             f"{leader.name} was expected to lead and is now a {status.state.name.lower()}",
-            resolution=AGAIN,
+            resolution=REPLAN_REMEDY,
         )
     return status
 
@@ -311,14 +311,14 @@ def member_named(world: World, name: str) -> Member:
     for member in world.members:
         if member.host.name == name:
             return member
-    raise RefusedError(f"{name} is not a member of the zone", resolution=AGAIN)
+    raise RefusedError(f"{name} is not a member of the zone", resolution=REPLAN_REMEDY)
 
 
 def host_named(world: World, name: str) -> SshTarget:
     hosts = {node.spec.name: node.host for node in world.nodes}
     hosts |= {member.host.name: member.host for member in world.members}
     if name not in hosts:
-        raise RefusedError(f"there is no machine called {name}", resolution=AGAIN)
+        raise RefusedError(f"there is no machine called {name}", resolution=REPLAN_REMEDY)
     return hosts[name]
 
 
