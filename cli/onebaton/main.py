@@ -15,46 +15,63 @@ from typing import NoReturn
 from onebaton import __version__
 from onebaton.errors import OnebatonError, Status, UsageError
 
-#: The first word of a command: the module of ``onebaton.commands`` that has it, and its help.
-COMMANDS = {
-    "init": ("zone", "write a first cluster.yaml"),
-    "adopt": ("zone", "write the cluster.yaml of an existing zone"),
-    "inventory": ("zone", "propose the fate of what the front-ends have and an image lacks"),
-    "config": ("zone", "check a cluster.yaml, or print its JSON Schema"),
-    "bake": ("images", "bake an image of a front-end, and test it"),
-    "rebake": ("images", "bake again if packages have changed, and show them"),
-    "images": ("images", "list, show, promote, revoke and prune the baked images"),
-    "bootstrap": ("zone", "create a new zone from an image"),
-    "plan": ("rollout", "show what a rollout would do, and why"),
-    "rehearse": ("cutover", "try a change of the database schema on a copy"),
-    "clone": ("clones", "create and destroy fenced copies of the zone, for staging"),
-    "rollout": ("rollout", "upgrade the zone to the configured image, step by step"),
-    "continue": ("rollout", "approve the next stage of a waiting rollout, and resume it"),
-    "abort": ("rollout", "abort an unfinished rollout, and return to the old generation"),
-    "rollback": ("cutover", "roll back the last cut-over: the old generation serves again"),
-    "finalize": ("cutover", "destroy the old generation after a cut-over: no rollback after that"),
-    "hypervisors": ("hypervisors", "show and upgrade the hypervisors' packages and drivers"),
-    "backup": ("backups", "back up the zone: its database, secrets and changed configuration"),
-    "restore": ("backups", "restore a lost zone from a backup, on new machines"),
-    "drill": ("backups", "restore the newest backup into a clone, and compare it with the zone"),
-    "switchover": ("servers", "move the leadership to a follower, for maintenance"),
-    "park": ("servers", "take a server out of service; its id is kept"),
-    "unpark": ("servers", "return a parked server to service"),
-    "replace": ("servers", "replace a failed or suspect node by a new one from the same image"),
-    "recover": ("servers", "complete, repeat or fail the operations that a failover interrupted"),
-    "status": ("health", "show the zone, its servers and their nodes"),
-    "report": ("health", "list the reports of all runs, or show one"),
-    "doctor": ("health", "examine the zone for anything that blocks a rollout"),
-    "verify": ("health", "check that the cloud works: hypervisors, datastores, ports, a VM"),
-    "fsck": ("health", "check the database of the running zone, and repair its counters"),
-    "logs": ("health", "show oned's logs of all servers, merged by time"),
-    "exec": ("health", "run a command on the leader, such as onevm list"),
-    "drift": ("health", "show where the zone differs from its configuration"),
-    "support": ("health", "pack what a bug report needs into one archive, without secrets"),
-    "destroy": ("zone", "destroy all nodes of the cluster"),
-    "completion": ("completion", "print the completion script for your shell"),
-    "version": ("zone", "print the version"),
+#: By task, the first word of each command: its module in ``onebaton.commands``, and its help.
+GROUPS = {
+    "Upgrade a zone, in this order": {
+        "adopt": ("zone", "write the cluster.yaml of an existing zone"),
+        "bake": ("images", "bake an image of a front-end, and test it"),
+        "rehearse": ("cutover", "try the upgrade on a copy of the zone's database"),
+        "doctor": ("health", "examine the zone for anything that blocks a rollout"),
+        "plan": ("rollout", "show what a rollout would do, and why"),
+        "rollout": ("rollout", "upgrade the zone to the configured image, step by step"),
+        "finalize": ("cutover", "make a cut-over final: there is no rollback after that"),
+    },
+    "Resume or undo an upgrade": {
+        "continue": ("rollout", "approve the next stage of a waiting rollout, and resume it"),
+        "abort": ("rollout", "abort an unfinished rollout, and return to the old generation"),
+        "rollback": ("cutover", "roll back the last cut-over: the old generation serves again"),
+    },
+    "Inspect the zone": {
+        "status": ("health", "show the zone, its servers and their nodes"),
+        "verify": ("health", "check that the cloud works: hypervisors, datastores, ports, a VM"),
+        "drift": ("health", "show where the zone differs from its configuration"),
+        "logs": ("health", "show oned's logs of all servers, merged by time"),
+        "report": ("health", "list the reports of all runs, or show one"),
+    },
+    "Maintain and repair": {
+        "hypervisors": ("hypervisors", "show and upgrade the hypervisors' packages and drivers"),
+        "switchover": ("servers", "move the leadership to a follower, for maintenance"),
+        "park": ("servers", "take a server out of service; its id is kept"),
+        "unpark": ("servers", "return a parked server to service"),
+        "replace": ("servers", "replace a failed or suspect node by a new one from the same image"),
+        "recover": ("servers", "complete, repeat or fail operations that a failover interrupted"),
+        "fsck": ("health", "check the database of the running zone, and repair its counters"),
+        "exec": ("health", "run a command on the leader, such as onevm list"),
+    },
+    "Back up and clone": {
+        "backup": ("backups", "back up the zone: its database, secrets and changed configuration"),
+        "restore": ("backups", "restore a lost zone from a backup, on new machines"),
+        "drill": ("backups", "test the newest backup: restore it into a clone, and compare"),
+        "clone": ("clones", "create and destroy isolated copies of the zone, for staging"),
+    },
+    "Configuration and images": {
+        "config": ("zone", "check a cluster.yaml, or print its JSON Schema"),
+        "inventory": ("zone", "list the front-ends' additions, and what happens to each"),
+        "images": ("images", "list, show, promote, revoke and prune the baked images"),
+        "rebake": ("images", "bake again if packages have changed, and show them"),
+    },
+    "Create or destroy a zone": {
+        "init": ("zone", "write the cluster.yaml of a new zone"),
+        "bootstrap": ("zone", "create a new zone from an image"),
+        "destroy": ("zone", "destroy all nodes of the cluster"),
+    },
+    "About onebaton": {
+        "support": ("health", "pack what a bug report needs into one archive, without secrets"),
+        "completion": ("completion", "print the completion script for your shell"),
+        "version": ("zone", "print the version"),
+    },
 }
+COMMANDS = {name: entry for group in GROUPS.values() for name, entry in group.items()}
 
 
 def run() -> NoReturn:
@@ -118,13 +135,15 @@ def _carry_out(argv: Sequence[str]) -> int:
 
 def _help() -> str:
     width = max(map(len, COMMANDS))
-    lines = [f"  {name:<{width}}  {what}" for name, (_, what) in COMMANDS.items()]
+    lines = []
+    for task, group in GROUPS.items():
+        lines += ["", f"{task}:"]
+        lines += [f"  {name:<{width}}  {what}" for name, (_, what) in group.items()]
     return "\n".join(
         [
             f"onebaton {__version__}: near-zero-downtime upgrades of OpenNebula front-ends.",
             "",
             "Usage: onebaton COMMAND [OPTIONS]",
-            "",
             *lines,
             "",
             "For details: onebaton help COMMAND",

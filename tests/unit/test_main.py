@@ -173,6 +173,24 @@ def test_the_help_names_every_command_and_every_command_has_help(capsys):
             assert f"Usage: onebaton {name}" in capsys.readouterr().out
 
 
+def test_the_help_groups_the_commands_and_begins_with_the_upgrade(capsys):
+    assert main.main(["--help"]) == 0
+    text = capsys.readouterr().out
+    groups = [block.splitlines() for block in text.split("\n\n")[2:-1]]
+    names = [[line.split()[0] for line in group[1:]] for group in groups]
+    assert [group[0] for group in groups] == [f"{task}:" for task in main.GROUPS]
+    assert names[0] == ["adopt", "bake", "rehearse", "doctor", "plan", "rollout", "finalize"]
+    assert [name for group in names for name in group] == [*main.COMMANDS]
+    assert max(map(len, text.splitlines())) <= 80
+
+
+def test_the_help_of_finalize_says_which_machines_stay(capsys):
+    assert main.main(["help", "finalize"]) == 0
+    text = " ".join(capsys.readouterr().out.split())
+    assert "Adopted front-ends stay" in text
+    assert "Podman hosts stay" in text
+
+
 def test_version(capsys):
     for argv in (["version"], ["--version"]):
         assert main.main(argv) == 0

@@ -66,9 +66,11 @@ def rollback(
 
 @command(app, "finalize")
 def finalize(call: Call) -> Answer:
-    """Destroy the old generation that the last cut-over left.
+    """Make the last cut-over final: there is no rollback afterwards.
 
-    There is no rollback afterwards. If the cloud has not passed its checks since the cut-over, it
-    is verified first.
+    Only old nodes that onebaton created are destroyed. Adopted front-ends stay, with oned stopped
+    and masked. Podman hosts stay too, and have to keep running: the new nodes are on them.
+
+    If the cloud has not passed its checks since the cut-over, it is verified first.
     """
     return Answer(usecases.finalize.finalize(call.obj))
