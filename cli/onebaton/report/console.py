@@ -106,20 +106,20 @@ class LiveReporter:
         if not self._is_expected:
             self._display.reset(self._line)
         self._display.update(self._line, description="")
-        self._display.console.print(text)
+        self._print(text)
 
     def detail(self, text: str) -> None:
         if self._verbose:
             self.note(text)
 
     def warn(self, text: str) -> None:
-        self._display.console.print(f"warning: {text}", style="yellow")
+        self._print(f"warning: {text}", style="yellow")
 
     def progress(self, text: str, waited_s: float | None = None) -> None:
         """Replace the text of the live line; an empty text removes the line, for a question."""
         text = _with_duration(text, waited_s)
         if self._verbose and text and text != self._waiting_for:
-            self._display.console.print(text, style="dim")
+            self._print(text, style="dim")
         self._waiting_for = text
         first_line, _, _ = text.partition("\n")
         self._display.update(self._line, description=first_line, visible=bool(text))
@@ -136,6 +136,10 @@ class LiveReporter:
         of = "" if seconds is None else f" of about {passed + seconds:.0f} s"
         self._display.update(self._line, of=of, visible=True)
         self._display.start()
+
+    def _print(self, text: str, style: str = "") -> None:
+        console = self._display.console
+        console.print(wrap(text, console.width), style=style, soft_wrap=True)
 
 
 @contextlib.contextmanager

@@ -1,18 +1,20 @@
 """The lines and tables that terminal output is made of."""
 
 import time
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import zip_longest
 from typing import NamedTuple
 
 from rich.cells import cell_len
-from rich.table import Table
 from rich.text import Text
 
 from onebaton.model.world import Health
+from onebaton.report.wrapping import wrap
 from onebaton.views import GapRow, PartRow
 
 #: Minimum readable width of a text column.
 READABLE = 40
+_GAP = "  "
 #: Green is normal, yellow needs attention, red is broken or blocking.
 _STYLES = {
     Health.HEALTHY.value: "green",
@@ -61,28 +63,55 @@ class Columns(NamedTuple):
     right: Sequence[str] = ()
     less: Sequence[str] = ()
 
-    def draw(self, width: int) -> Table:
-        cells = {
-            head: ["-" if row[number] in (None, "") else str(row[number]) for row in self.rows]
-            for number, head in enumerate(self.heads)
-            if any(row[number] != "" for row in self.rows)
+    def draw(self, width: int) -> Text:
+        """No word is cut or broken: a table that cannot be narrow enough exceeds ``width``."""
+        columns = {
+            head: [head, *("-" if row[n] in (None, "") else str(row[n]) for row in self.rows)]
+            for n, head in enumerate(self.heads)
+            if any(row[n] != "" for row in self.rows)
         }
-        widths = {head: max(map(cell_len, (head, *texts))) for head, texts in cells.items()}
-        for head in self.less:
-            if sum(min(cell, READABLE) + 2 for cell in widths.values()) - 2 <= width:
+        widths = self._fit(columns, width)
+        lines: list[Text] = []
+        for number, row in enumerate(zip(*(columns[head] for head in widths), strict=True)):
+            styles = [_STYLES.get(text, "") if number else "bold" for text in row]
+            lines += self._draw_row(row, widths, styles)
+        return Text("\n").join(lines)
+
+    def _fit(self, columns: Mapping[str, Sequence[str]], width: int) -> dict[str, int]:
+        """The widths of the columns to show: drop optional ones, then wrap the widest."""
+        widths = {head: _measure(texts, None) for head, texts in columns.items()}
+        least = {head: _measure(texts, 1) for head, texts in columns.items()}
+        for optional in self.less:
+            readable = (max(least[head], min(widths[head], READABLE)) for head in widths)
+            if _add_up(readable) <= width:
                 break
-            widths.pop(head, None)
-        table = Table(box=None, pad_edge=False, padding=(0, 2, 0, 0), header_style="bold")
-        for head in widths:
-            table.add_column(
-                head,
-                justify="right" if head in self.right else "left",
-                overflow="fold",
-                no_wrap=not any(" " in text for text in cells[head]),
-            )
-        for row in zip(*(cells[head] for head in widths), strict=True):
-            table.add_row(*(Text(text, style=_STYLES.get(text, "")) for text in row))
-        return table
+            widths.pop(optional, None)
+        for _ in range(_add_up(widths.values()) - width):
+            if wrappable := [head for head in widths if widths[head] > least[head]]:
+                widths[max(wrappable, key=widths.__getitem__)] -= 1
+        return widths
+
+    def _draw_row(
+        self, row: Sequence[str], widths: Mapping[str, int], styles: Sequence[str]
+    ) -> Iterator[Text]:
+        cells = (text.splitlines() for text in map(wrap, row, widths.values()))
+        for texts in zip_longest(*cells, fillvalue=""):
+            line = Text()
+            for head, text, style in zip(widths, texts, styles, strict=True):
+                padding = " " * (widths[head] - cell_len(text))
+                line.append(padding + text if head in self.right else text + padding, style)
+                line.append(_GAP)
+            line.rstrip()
+            yield line
+
+
+def _measure(texts: Iterable[str], width: int | None) -> int:
+    """The longest line of these texts, if they are wrapped at ``width``."""
+    return max(cell_len(line) for text in texts for line in wrap(text, width).split("\n"))
+
+
+def _add_up(widths: Iterable[int]) -> int:
+    return sum(width + len(_GAP) for width in widths) - len(_GAP)
 
 
 Parts = Iterator[str | Line | Columns]

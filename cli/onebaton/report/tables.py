@@ -10,7 +10,6 @@ from typing import TextIO
 from urllib.parse import urlsplit
 
 from rich.console import Console, Group, RenderableType
-from rich.table import Table
 from rich.text import Text
 
 from onebaton.health.check import Diagnosis
@@ -73,7 +72,7 @@ def print_tables(what: Shown, stream: TextIO, *, verbose: bool = False) -> None:
     if isinstance(what, PlanView) and not verbose:
         console.width, is_screen = min(console.width, PLAN_WIDTH), True
     for drawn in _draw(what, console.width, is_screen=is_screen, verbose=verbose):
-        console.print(drawn, soft_wrap=isinstance(drawn, Text))
+        console.print(drawn, soft_wrap=True)
 
 
 def as_one(what: Shown, width: int) -> RenderableType:
@@ -81,9 +80,7 @@ def as_one(what: Shown, width: int) -> RenderableType:
     return Group(*_draw(what, width, is_screen=True))
 
 
-def _draw(
-    what: Shown, width: int, *, is_screen: bool, verbose: bool = False
-) -> Iterator[Table | Text]:
+def _draw(what: Shown, width: int, *, is_screen: bool, verbose: bool = False) -> Iterator[Text]:
     before: str | Line | Columns = ""
     for part in _parts(what, verbose=verbose):
         if before and Columns in (type(before), type(part)):

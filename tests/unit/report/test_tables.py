@@ -19,6 +19,7 @@ from onebaton.planner import PlanRow, PlanView, describe_roll, plan_roll
 from onebaton.report import tables
 from onebaton.report.console import to_json
 from onebaton.report.kept import FORMATS, KeptRow
+from onebaton.report.parts import Columns
 from onebaton.report.status import ClonesView, CloneView, MemberRow, NodeRow, StatusView
 from onebaton.report.wrapping import wrap
 from onebaton.views import BackupRow, ClosingNote, DetailNote, GapRow, ReportView, StepRow
@@ -333,6 +334,20 @@ def test_no_line_is_too_long_and_no_word_is_broken(view, width, monkeypatch):
     assert [line for line in text.splitlines() if len(line) > width] == []
     words = shown(view, monkeypatch, 5000, verbose=True).split()
     assert [word for word in text.split() if word not in words] == []
+
+
+@pytest.mark.parametrize("view", [pytest.param(v, id=type(v).__name__) for v in wide_views()])
+def test_no_word_is_cut_off_at_any_width(view, monkeypatch):
+    words = {*shown(view, monkeypatch, 5000, verbose=True).split()}
+    for width in range(10, 170, 13):
+        assert {*shown(view, monkeypatch, width, verbose=True).split()} <= words, width
+
+
+def test_a_long_optional_name_is_dropped_instead_of_squeezing_the_others():
+    table = Columns(("image", "full name"), [("7.4.0-f200", "x" * 60)], less=("full name",))
+    for width in range(1, 80):
+        row = table.draw(width).plain.splitlines()[-1]
+        assert row == ("7.4.0-f200" if width < 72 else f"7.4.0-f200  {'x' * 60}")
 
 
 def test_a_command_stays_on_a_line_of_its_own_so_that_it_can_be_copied():
