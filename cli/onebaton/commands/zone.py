@@ -18,7 +18,7 @@ from onebaton.commands.framework import (
     pending_if,
     print_lines,
 )
-from onebaton.options import DEFAULT_CONFIG, Options
+from onebaton.options import DEFAULT_CONFIG, NEWEST_RELEASE, Options
 from onebaton.report.console import to_json
 
 app = new_app()
@@ -39,8 +39,17 @@ def init(
     path: Annotated[Path, Argument(metavar="FILE", help="The file to write.")] = DEFAULT_CONFIG,
     force: Force = False,
     platform: Annotated[PlatformName, Option(help="Where nodes run.")] = "podman",
+    host: Annotated[
+        list[str] | None,
+        Option(
+            help="A Linux machine that runs the nodes with podman; give it once for each. "
+            "Without it they run on this machine, for a trial."
+        ),
+    ] = None,
     name: Annotated[str, Option(help="The zone's name.")] = "lab",
-    version: Annotated[str, Option(help="Release to bake, or a series for its newest.")] = "6.10.0",
+    version: Annotated[
+        str, Option(help="Release to bake, or a series for its newest.")
+    ] = NEWEST_RELEASE,
     repository: Annotated[
         str | None, Option(help="URL or local directory of the packages; by default the vendor's.")
     ] = None,
@@ -55,8 +64,9 @@ def init(
         ),
     ] = None,
 ) -> None:
-    """Write a first cluster.yaml."""
-    choices = usecases.configuration.Choices(platform, name, version, repository, full)
+    """Write the cluster.yaml of a new zone. For an existing zone, use `onebaton adopt`."""
+    hosts = tuple(dict.fromkeys(host or ()))
+    choices = usecases.configuration.Choices(platform, name, version, repository, full, hosts)
     print_lines(usecases.configuration.init(path, choices, pipeline, force=force))
 
 

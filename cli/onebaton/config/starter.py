@@ -16,9 +16,11 @@ from onebaton.config.distributions import (
     named_by_repository,
 )
 from onebaton.config.kvm import IMAGES
+from onebaton.config.podman import HOSTED_MEMORY_MIB
 from onebaton.config.release_urls import VENDOR, split_url
 from onebaton.config.schema import ClusterConfig
 from onebaton.config.types import (
+    HostName,
     Name,
     Section,
     Version,
@@ -50,6 +52,7 @@ class Choices:
     version: str
     repository: str | None
     full: bool = False
+    hosts: tuple[str, ...] = ()
 
 
 #: Required settings of each platform. All ids and addresses are examples.
@@ -65,6 +68,10 @@ PLATFORMS: Mapping[str, Mapping[str, object]] = {
     "module": {"module": "module"},
 }
 GENERATIONS = "One generation serves; the addresses of the other stay free for its replacement."
+HOSTS = (
+    "The Linux machines that run the nodes as containers, best three (docs/podman.md). "
+    "Without any, the nodes run on this machine, for a trial."
+)
 HYPERVISORS = "Each rollout upgrades the hypervisors in place. That needs root on them, by ssh."
 #: Commands that create the files that a new ``cluster.yaml`` names.
 PASSWORD_LINES = ("mkdir -m 700 secrets", "(umask 077; openssl rand -hex 16 > secrets/oneadmin)")
@@ -96,6 +103,7 @@ def render_config(choices: Choices) -> str:
     problems = {
         "--name": find_problem(choices.name, Name),
         "--version": find_problem(choices.version, Version),
+        **{f"--host {host}": find_problem(host, HostName) for host in choices.hosts},
     }
     for option, problem in problems.items():
         if problem is not None:
@@ -112,6 +120,8 @@ def render_config(choices: Choices) -> str:
             "platform": choices.platform,
             "name": _yaml(choices.name),
             "version": choices.version,
+            "hosts": render_value(choices.hosts),
+            "memory_mib": HOSTED_MEMORY_MIB if choices.hosts else None,
             "vendors_url": render_value(repository["url"]),
             "base": _yaml(system.base),
             "source_ami": {key: _yaml(value) for key, value in system.source_ami.items()},
@@ -193,6 +203,8 @@ def _render_first(choices: Choices) -> str:
         "network.generations": GENERATIONS,
         "hypervisors": HYPERVISORS,
     }
+    if choices.platform == "podman":
+        settings["platform"]["hosts"], remarks["platform.hosts"] = choices.hosts, HOSTS
     if system is not (named_by_repository(str(repository["url"])) or baseline()):
         key = name_base(settings, system)
         remarks[key] = f"{system.name}: the repository must have packages for this system."

@@ -14,6 +14,7 @@ from onebaton.config.schema import ModuleConfig
 from onebaton.config.starter import Choices, choose_repository, write_config, write_module
 from onebaton.config.types import secrets_in
 from onebaton.context import SystemClock
+from onebaton.errors import UsageError
 from onebaton.image.releases import find_newest
 from onebaton.node.config.overlay.directory import read_overlay
 from onebaton.options import Options
@@ -26,6 +27,11 @@ __all__ = ["Choices", "schema"]
 
 
 def init(path: Path, choices: Choices, pipeline: System | None, *, force: bool) -> Iterator[str]:
+    if choices.hosts and choices.platform != "podman":
+        raise UsageError(
+            f"--host is for the platform podman, not {choices.platform}",
+            resolution="Leave it out, and fill in `platform` in cluster.yaml.",
+        )
     if pipeline is None or not path.exists():
         if is_series(choices.version):
             repository = RepositoryConfig.of_draft(choose_repository(choices))
@@ -33,7 +39,9 @@ def init(path: Path, choices: Choices, pipeline: System | None, *, force: bool) 
         if choices.platform == "module":
             yield f"wrote {write_module(path.with_name('module'))}; put your machine into it"
         write_config(path, choices, force=force)
-        yield f"wrote {path}; put your addresses, and the files that it names beside it"
+        yield f"wrote {path}; fill in your addresses, and run the commands in its first lines"
+        if choices.platform == "podman" and not choices.hosts:
+            yield "nodes run on this machine, for a trial; for production, set platform.hosts"
         yield f"then: onebaton config check --config {path}"
     if pipeline is not None:
         yield from _init_pipeline(pipeline, path, force=force)

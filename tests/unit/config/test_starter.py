@@ -1,6 +1,8 @@
 """The file that a new user begins with: complete, right, and never behind the models."""
 
 import dataclasses
+import tomllib
+from pathlib import Path
 from typing import get_args
 
 import pytest
@@ -28,6 +30,8 @@ from onebaton.config.schema import (
 from onebaton.config.starter import PLATFORMS, Choices, render_config, write_config
 from onebaton.config.types import SecretSource, Section, describe_settings, kind_of
 from onebaton.errors import ConfigError, UsageError
+from onebaton.health import compatibility
+from onebaton.main import main
 
 CHOICES = Choices("podman", "lab", "6.10.5", None, full=True)
 
@@ -262,3 +266,27 @@ def test_invalid_choices_write_nothing(tmp_path, change, message):
     with pytest.raises(UsageError, match=message):
         write_config(path, dataclasses.replace(CHOICES, **change), force=False)
     assert not path.exists()
+
+
+@pytest.mark.parametrize("form", [[], ["--full"]])
+@pytest.mark.parametrize(("hosts", "memory_mib"), [((), 1024), (("fe1", "10.0.0.6", "7"), 4096)])
+def test_init_offers_podman_hosts(directory, form, hosts, memory_mib):
+    file = directory / "cluster.yaml"
+    assert main(["init", str(file), *form, *(f"--host={host}" for host in hosts)]) == 0
+    platform = load(file, examples=True).platform
+    assert (platform.hosts, platform.memory_mib) == (hosts, memory_mib)
+    assert "hosts" in platform.model_fields_set
+
+
+@pytest.mark.parametrize("words", [["--host=root@fe1"], ["--host=fe1", "--platform=module"]])
+def test_init_refuses_a_wrong_host_and_writes_nothing(tmp_path, words):
+    assert main(["init", str(tmp_path / "cluster.yaml"), *words]) == 2
+    assert [*tmp_path.iterdir()] == []
+
+
+@pytest.mark.parametrize("platform", PLATFORMS)
+def test_init_names_the_newest_known_release(directory, platform):
+    file = directory / "cluster.yaml"
+    assert main(["init", str(file), "--platform", platform]) == 0
+    known = tomllib.loads(Path(compatibility.__file__).with_suffix(".toml").read_text())["systems"]
+    assert load(file, examples=True).image.version == max(known, key=compatibility.numbers_of)
