@@ -52,6 +52,9 @@ class Reporter(Protocol):
 
     def warn(self, text: str) -> None: ...
 
+    def has_printed(self, text: str) -> bool:
+        """Whether this command has printed the text, as a note or a warning."""
+
     def expect(self, seconds: float | None) -> None:
         """Show the estimated remaining time; ``None`` if unknown."""
 

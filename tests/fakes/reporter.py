@@ -25,5 +25,8 @@ class ListReporter:
         """A line that must be seen."""
         self.warnings.append(text)
 
+    def has_printed(self, text: str) -> bool:
+        return text in self.notes or text in self.warnings
+
     def expect(self, seconds: float | None) -> None:
         """How long it should take, which nobody looks at here."""

@@ -1,5 +1,6 @@
 """Whole commands, from their words to what they print and keep, on a cluster in memory."""
 
+import contextlib
 import json
 import os
 import signal
@@ -538,6 +539,15 @@ def test_a_cut_over_is_final_once_somebody_agreed(tmp_path, store, capsys):
         assert "the last cut-over is final" in capsys.readouterr().out
         assert main(words) == 0
         assert "keeps no old generation" in capsys.readouterr().out
+
+
+def test_finalize_names_the_adopted_machines_once(tmp_path, store, capsys):
+    goal = goal_of()
+    cluster = zone_to_cut(goal, own=False)
+    Tool(cluster, goal).roll()
+    with wired(cluster, store), contextlib.redirect_stderr(sys.stdout):
+        assert main(["finalize", "--yes", "-c", str(make_folder(tmp_path / "z"))]) == 0
+    assert capsys.readouterr().out.count("stopped and masked") == 1
 
 
 def test_a_cluster_is_destroyed_once_somebody_agreed(tmp_path, store, monkeypatch, capsys):

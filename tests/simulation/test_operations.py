@@ -134,6 +134,11 @@ def test_what_cannot_be_decided_is_named_until_it_is_ended(zone: Commands):
         "`onevm recover --failure 0`" in " ".join(zone.err.split()),
         "z-a1" in zone.cluster.machines,
     ) == (True, False)
+    output = zone.out + zone.err
+    assert (
+        output.count(": undecided, because"),
+        output.count("VM 1 (prolog) PROLOG: repeated"),
+    ) == (1, 1)
     assert zone.run("report last", "--format", "json") == 0
     assert len(recovered(json.loads(zone.out)["notes"])) == 2
     assert (zone.run("rollout"), zone.run("recover")) == (1, 1)

@@ -199,7 +199,7 @@ def _run(given: _Invocation, call: Call, invoke: Callable[[Call], Answer], words
                 recover_state(call.obj, words)
                 answer = invoke(call)
             with contextlib.suppress(*[KeyboardInterrupt] * answer.is_endless):
-                _show(answer, given)
+                _show(answer, given, reporter)
         except OnebatonError as error:
             if given.options.selection and error.resolution and error.status in _ABOUT_ZONE:
                 error.resolution += f"\nCommands for this zone need: {given.options.selection}"
@@ -219,7 +219,7 @@ _ABOUT_ZONE = (
 )
 
 
-def _show(answer: Answer, given: _Invocation) -> None:
+def _show(answer: Answer, given: _Invocation, printed: console.Transcript) -> None:
     shown = answer.shown if answer.shown or given.json else answer.empty or answer.shown
     if isinstance(shown, str | Iterator):
         print_lines([shown] if isinstance(shown, str) else shown)
@@ -230,7 +230,8 @@ def _show(answer: Answer, given: _Invocation) -> None:
             raise UsageError("--json cannot be combined with --watch", resolution="Leave one out.")
         console.show_refreshing(shown, every_s=2.0)
     elif shown is not None:
-        console.show(shown, as_json=given.json, verbose=given.verbose or answer.is_detailed)
+        verbose = given.verbose or answer.is_detailed
+        console.show(shown, as_json=given.json, verbose=verbose, printed=printed)
 
 
 def print_lines(lines: Iterable[str]) -> None:

@@ -22,6 +22,7 @@ from onebaton.rollout.plan import Plan, Transition
 from onebaton.rollout.steps.proof import write_once
 from onebaton.rollout.steps.provision import Destroy
 from onebaton.rollout.steps.step import Step, StepContext
+from onebaton.util.lists import grouped
 from onebaton.util.plural import plural
 
 
@@ -101,12 +102,19 @@ class Finalize(Step):
 
 def describe_foreign_machines(world: World) -> tuple[str, ...]:
     """Describe the old servers on machines that onebaton did not create."""
-    silent = "and does not answer: opennebula.service must stay stopped and masked there"
-    return tuple(
-        f"{server.name} ({server.address}) was not created by onebaton: it stays as it is, "
-        + (silent if server.name in world.unseen else "with its oned stopped and masked")
+    states = grouped(
+        (
+            "unreachable, so keep opennebula.service stopped and masked there"
+            if server.name in world.unseen
+            else "oned is stopped and masked",
+            f"{server.name} ({server.address})",
+        )
         for server in (world.last_cutover.zone.servers if world.last_cutover is not None else ())
         if node_at(server.address, world.nodes) is None
+    )
+    return tuple(
+        f"adopted machines are not destroyed: {', '.join(names)}; {state}"
+        for state, names in states.items()
     )
 
 

@@ -33,6 +33,11 @@ class Decision:
         remedy = f". To end it, {self.command}" if self.command else ""
         return f"{self.subject}: {self.outcome}, because {self.reason}{remedy}"
 
+    @property
+    def note(self) -> str:
+        """Its line in the output and in the report."""
+        return f"interrupted: {self}"
+
 
 @dataclass(frozen=True, slots=True)
 class RecoveryRecord:

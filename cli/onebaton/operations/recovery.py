@@ -159,7 +159,7 @@ class Recovery:
         if vm.state.endswith("_FAILURE") or vm.error_digest not in (0, decision.error_digest):
             reason = f"its repetition failed, and it is {vm.state}: {see}"
             decision = replace(decision, outcome="failed", reason=reason)
-            self._ctx.reporter.warn(str(decision))
+            self._ctx.reporter.warn(decision.note)
         # A repeated request adds one history record. More are from later requests.
         elif vm.state in RULES and vm.serial <= decision.serial + 1:
             if not is_late:
@@ -243,7 +243,8 @@ class Recovery:
             decision = replace(decision, error_digest=operation.error_digest)
         self._save(decision)
         self._perform(operation, verdict.actions)
-        self._ctx.reporter.note(str(decision))
+        if decision.outcome != "undecided":  # StrandedError lists the others
+            self._ctx.reporter.note(decision.note)
         if decision.follow_up is not None:
             self._follow_up(decision)
 

@@ -21,7 +21,6 @@ if TYPE_CHECKING:
 
     from rich.progress import Progress
 
-    from onebaton.ports import Reporter
     from onebaton.report.tables import Shown
 from onebaton.report.wrapping import wrap
 
@@ -35,10 +34,22 @@ def _with_duration(text: str, waited_s: float | None) -> str:
     return text if waited_s is None else f"{text} ({waited_s:.0f} s)"
 
 
-class PlainReporter:
+class Transcript:
+    """What a reporter has printed, so that the end of the command does not repeat it."""
+
+    def __init__(self) -> None:
+        self.notes: set[str] = set()
+        self.warnings: set[str] = set()
+
+    def has_printed(self, text: str) -> bool:
+        return text in self.notes or text in self.warnings
+
+
+class PlainReporter(Transcript):
     """Writes lines ``HH:MM:SS  text`` from any thread; ``verbose`` logs all progress."""
 
     def __init__(self, stream: TextIO, *, verbose: bool = False) -> None:
+        super().__init__()
         self._stream, self._verbose = stream, verbose
         self._interval_s = 0.0 if verbose else PROGRESS_INTERVAL_S
         self._lock = threading.Lock()
@@ -51,6 +62,7 @@ class PlainReporter:
     def note(self, text: str) -> None:
         with self._lock:
             self._doing, self._doing_since = "still working", time.monotonic()
+            self.notes.add(text)
             self._write(text)
 
     def detail(self, text: str) -> None:
@@ -59,6 +71,7 @@ class PlainReporter:
 
     def warn(self, text: str) -> None:
         with self._lock:
+            self.warnings.add(text)
             self._write(f"warning: {text}")
 
     def progress(self, text: str, waited_s: float | None = None) -> None:
@@ -88,13 +101,14 @@ class PlainReporter:
         self._stream.flush()
 
 
-class LiveReporter:
+class LiveReporter(Transcript):
     """Writes notes above one live line that shows progress, from any thread.
 
     The line counts seconds: of the whole run if there is an estimate, else since the last note.
     """
 
     def __init__(self, display: Progress, *, verbose: bool) -> None:
+        super().__init__()
         self._display = display
         self._verbose = verbose
         self._waiting_for = ""
@@ -106,6 +120,7 @@ class LiveReporter:
         if not self._is_expected:
             self._display.reset(self._line)
         self._display.update(self._line, description="")
+        self.notes.add(text)
         self._print(text)
 
     def detail(self, text: str) -> None:
@@ -113,6 +128,7 @@ class LiveReporter:
             self.note(text)
 
     def warn(self, text: str) -> None:
+        self.warnings.add(text)
         self._print(f"warning: {text}", style="yellow")
 
     def progress(self, text: str, waited_s: float | None = None) -> None:
@@ -189,19 +205,36 @@ def is_live(environ: Mapping[str, str], *streams: TextIO) -> bool:
 
 
 @contextlib.contextmanager
-def open_reporter(*, plain: bool | None = None, verbose: bool = False) -> Iterator[Reporter]:
+def open_reporter(
+    *, plain: bool | None = None, verbose: bool = False
+) -> Iterator[PlainReporter | LiveReporter]:
     if plain is None:
         plain = not is_live(os.environ, sys.stdout, sys.stderr)
     with (plain_reporter if plain else live_reporter)(sys.stderr, verbose=verbose) as reporter:
         yield reporter
 
 
-def show(what: Shown, *, as_json: bool = False, verbose: bool = False) -> None:
+def is_one_output() -> bool:
+    """Whether results and progress go to the same terminal or log."""
+    try:
+        return sys.stdout is sys.stderr or os.path.sameopenfile(
+            sys.stdout.fileno(), sys.stderr.fileno()
+        )
+    except OSError:
+        return False
+
+
+def show(
+    what: Shown, *, as_json: bool = False, verbose: bool = False, printed: Transcript | None = None
+) -> None:
+    """Lines that are ``printed`` beside the result are left out. On its own, it is complete."""
     if as_json:
         show_line(to_json(what))
         return
     from onebaton.report import tables
 
+    if printed is not None and is_one_output():
+        what = tables.omit_printed(what, printed.notes, printed.warnings)
     tables.print_tables(what, sys.stdout, verbose=verbose)
 
 

@@ -12,7 +12,7 @@ from onebaton.report.parts import (
     tabulate_gaps,
     tabulate_seconds,
 )
-from onebaton.views import RehearsalView
+from onebaton.views import DetailNote, RehearsalView
 
 
 def describe_rehearsal(view: RehearsalView, *, verbose: bool) -> Parts:
@@ -21,7 +21,9 @@ def describe_rehearsal(view: RehearsalView, *, verbose: bool) -> Parts:
     yield from _findings(view)
     yield from as_lines((f"the stand-by is not proved: {why}" for why in view.doubts), "yellow")
     yield from as_lines(view.notes, "yellow")
-    yield from as_lines(view.refusals, "red")
+    yield from as_lines(
+        (r for r in view.refusals if verbose or not isinstance(r, DetailNote)), "red"
+    )
     yield ""
     is_blocked = bool(view.refusals) or (view.verdict == "cut-over" and view.way is None)
     result, colour = ("blocked", "red") if is_blocked else ("passed", "green")

@@ -3,7 +3,7 @@
 import math
 import os
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import groupby
 from typing import TextIO
@@ -38,7 +38,14 @@ from onebaton.report.status import CloneRow, ClonesView, CloneView, StatusView
 from onebaton.report.wrapping import wrap
 from onebaton.util.lists import grouped
 from onebaton.util.plural import plural
-from onebaton.views import BackupRow, RehearsalView, ReportView, RollbackView
+from onebaton.views import (
+    BackupRow,
+    ClosingNote,
+    DetailNote,
+    RehearsalView,
+    ReportView,
+    RollbackView,
+)
 
 Shown = (
     StatusView
@@ -73,6 +80,18 @@ def print_tables(what: Shown, stream: TextIO, *, verbose: bool = False) -> None:
         console.width, is_screen = min(console.width, PLAN_WIDTH), True
     for drawn in _draw(what, console.width, is_screen=is_screen, verbose=verbose):
         console.print(drawn, soft_wrap=True)
+
+
+def omit_printed(what: Shown, notes: Collection[str], warnings: Collection[str]) -> Shown:
+    """A view without the lines that the command's progress or its error has."""
+    if isinstance(what, RehearsalView) and what.refusals:
+        return replace(what, refusals=tuple(map(DetailNote, what.refusals)))
+    if not isinstance(what, ReportView):
+        return what
+    left = [note for note in what.notes if note not in notes and note not in warnings]
+    if count := len({*what.notes}.intersection(warnings)):
+        left.insert(0, ClosingNote(f"see {plural(count, 'warning')} above"))
+    return replace(what, notes=tuple(left))
 
 
 def as_one(what: Shown, width: int) -> RenderableType:

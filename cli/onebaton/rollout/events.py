@@ -97,6 +97,9 @@ class EventStream:
     def note(self, text: str) -> None:
         self.console.note(text)
 
+    def has_printed(self, text: str) -> bool:
+        return self.console.has_printed(text)
+
     def detail(self, text: str) -> None:
         self.console.detail(text)
 

@@ -277,9 +277,11 @@ class Change:
             view = recorder.view(
                 f"zone {self.context.config.zone.name}: {what}", self._gaps(), notes
             )
+            in_error = {d.note for d in self.recovery.undecided if str(d) in recorder.problem}
             try:
                 for note in self._keep(view).notes:
-                    reporter.note(note)
+                    if note not in in_error and not reporter.has_printed(note):
+                        reporter.note(note)
             except OnebatonError as problem:
                 # Only a warning: the error that ended the run must reach the operator.
                 reporter.warn(f"no report was kept: {problem.message}")

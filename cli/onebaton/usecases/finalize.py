@@ -28,7 +28,8 @@ def finalize(context: Context) -> ReportView:
         for line in describe_foreign_machines(world):
             context.reporter.note(line)
         nodes = [name for step in steps if isinstance(step, Destroy) for name in step.names]
-        context.confirm(f"destroy {', '.join(nodes) or 'no node'}, and rule out a rollback", "")
+        destruction = f"destroy {', '.join(nodes)}, and " if nodes else ""
+        context.confirm(f"{destruction}rule out a rollback", "")
     with begin_change(context, "finalize") as change:
         world = observe(context)
         if not decide(world).steps and not hosts:
@@ -57,8 +58,8 @@ def _describe_hosts(context: Context, world: World) -> Iterator[str]:
     servers = world.last_cutover.zone.servers if world.last_cutover is not None else ()
     if names := [server.name for server in servers if {server.name, server.address} & addresses]:
         yield (
-            f"keep {', '.join(names)} running: the nodes are there. To remove the old front-end, "
-            "run there `apt-get remove opennebula opennebula-flow opennebula-gate "
+            f"keep {', '.join(names)} running: the new nodes run there. To remove the old "
+            "front-end, run `apt-get remove opennebula opennebula-flow opennebula-gate "
             "opennebula-fireedge`, or the same with dnf. Do not purge them, and do not delete "
             "/var/lib/one: it may hold the datastores (docs/podman.md)"
         )

@@ -73,17 +73,21 @@ class RecoveryRun:
     def notes(self) -> tuple[str, ...]:
         """For the report: what concerns local files, every decision, and what was not touched."""
         notes = [*self.context.mover.warnings, *self.context.courier.notes]
-        notes += [f"interrupted: {decision}" for decision in self._decisions]
+        notes += [decision.note for decision in self._decisions]
         if self._left:
             command = self.context.options.command_line("recover")
             notes.append(f"possibly stranded by an earlier failover: {self._left}. See `{command}`")
         return tuple(notes)
 
+    @property
+    def undecided(self) -> list[Decision]:
+        return [decision for decision in self._decisions if decision.outcome == "undecided"]
+
     def require_decided(self) -> None:
         if (failure := self.context.mover.failure) is not None:
             raise failure
-        if undecided := [d for d in self._decisions if d.outcome == "undecided"]:
-            raise StrandedError(undecided, self.context.options.command_line("recover"))
+        if self.undecided:
+            raise StrandedError(self.undecided, self.context.options.command_line("recover"))
 
     def forget(self) -> None:
         """Once a report has the decisions."""

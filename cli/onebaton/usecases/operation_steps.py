@@ -11,6 +11,7 @@ from onebaton.rollout.runner import Runner
 from onebaton.rollout.steps.provision import Destroy
 from onebaton.usecases.interrupted import RecoveryRun
 from onebaton.usecases.observation import observe
+from onebaton.util.plural import plural
 
 
 @dataclass
@@ -43,7 +44,12 @@ class RecoverOperations(InterimStep):
     def run(self, world: World, plan: Plan) -> Clearance:
         is_safe = world.quorum.tolerance > 0 and world.quorum.healthy == world.quorum.voters
         is_due = not plan.steps or (self.is_early and is_safe)
-        return Clearance.OBSERVE_AGAIN if is_due and self._recover(world) else Clearance.GO
+        if not is_due or not self._recover(world):
+            return Clearance.GO
+        if plan.steps and (count := len(self.recovery.undecided)):
+            left = plural(count, "interrupted operation")
+            self.context.reporter.warn(f"{left} cannot be recovered: see the end of this run")
+        return Clearance.OBSERVE_AGAIN
 
     def finish_before_pause(self, world: World) -> None:
         self._recover(observe(self.context) if self.context.courier.finish(world) else world)

@@ -1,15 +1,20 @@
 """Progress: rare and new in a log, in one place on a terminal, whole lines from any thread."""
 
 import io
+import os
+import sys
 import threading
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
 from tests.e2e.running import wait_until
 from tests.fakes.terminal import Terminal
+from tests.unit.report.test_tables_rehearsal import VIEW as REHEARSAL
 
 from onebaton.report import console
 from onebaton.report.console import PlainReporter, is_live, live_reporter, open_reporter
+from onebaton.views import ReportView
 
 
 @pytest.fixture
@@ -183,3 +188,39 @@ def test_the_live_line_counts_towards_the_end_and_makes_room_for_an_answer(monke
         assert text.rindex("\x1b[?25h") > text.rindex("\x1b[?25l"), "the cursor is back"
         reporter.note("a question")
         assert stream.getvalue() == f"{text}a question\n"
+
+
+def test_a_terminal_breaks_no_name_in_a_note(monkeypatch):
+    monkeypatch.setenv("TERM", "xterm")
+    monkeypatch.setenv("COLUMNS", "20")
+    stream, path = Terminal(), "state/reports/20261231T070803-rollout.html"
+    with live_reporter(stream) as reporter:
+        reporter.note(f"report: {path}")
+    assert path in stream.getvalue()
+
+
+@pytest.mark.parametrize("plain", [True, False])
+@pytest.mark.parametrize("is_shared", [True, False])
+def test_the_output_has_each_note_once(plain, is_shared, tmp_path, monkeypatch):
+    view = ReportView("done", (), notes=("fe1 stays", "kvm1 is pinned", "1 host passed"))
+    with (
+        (tmp_path / "out").open("w") as out,
+        os.fdopen(os.dup(out.fileno()), "w") as same,
+        monkeypatch.context() as patch,
+    ):
+        patch.setattr(sys, "stdout", out)
+        patch.setattr(sys, "stderr", same if is_shared else io.StringIO())
+        with open_reporter(plain=plain) as reporter:
+            reporter.note(view.notes[0])
+            reporter.warn(view.notes[1])
+        console.show(view, printed=reporter)
+    text = (tmp_path / "out").read_text()
+    assert [text.count(note) for note in view.notes] == [1, 1, 1]
+    assert ("see 1 warning above" in text) == is_shared
+
+
+def test_a_rehearsal_leaves_its_refusals_to_the_error(monkeypatch, capsys):
+    monkeypatch.setattr(console, "is_one_output", lambda: True)
+    console.show(replace(REHEARSAL, refusals=("rows are lost",)), printed=console.Transcript())
+    text = capsys.readouterr().out
+    assert ("blocked" in text, "rows are lost" in text) == (True, False)

@@ -123,6 +123,6 @@ def test_no_loss_is_reported_without_writes():
 def test_foreign_machines_are_reported_to_stay():
     elsewhere = zone(desired(3), slot=None).observe().zone
     stay = describe_foreign_machines(cut_over(last_cutover=replace(PRIOR, zone=elsewhere)))
-    assert len(stay) == 3
-    assert "one-1 (10.0.1.1)" in stay[0]
+    assert len(stay) == 1
+    assert all(f"one-{n} (10.0.1.{n})" in stay[0] for n in (1, 2, 3))
     assert describe_foreign_machines(cut_over()) == ()
