@@ -34,7 +34,8 @@ _MESSAGES = {
     ),
     "datastore": (
         "datastore {name} on {node} failed its check",
-        "Give new nodes the shared storage: `mounts` and `links` in inventory.declared.",
+        "Give new nodes the shared storage: platform.volumes on podman, otherwise "
+        "inventory.declared.mounts. Put its links into inventory.declared.links.",
     ),
     "datastore-driver": (
         "the driver of datastore {name} does not work on {node}",

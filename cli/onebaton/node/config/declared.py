@@ -50,5 +50,6 @@ def mount(ssh: Ssh, target: SshTarget, lines: Sequence[str]) -> None:
             details=error.details,
             resolution="Export it to the addresses of the new nodes. If the image lacks its "
             "client, declare the mount in inventory.declared.mounts, which bakes nfs-common and "
-            "others, and bake again. To do without it, put mount:PATH into inventory.dropped.",
+            "others, and bake again. On podman, mount it on the hosts instead, and add it to "
+            "platform.volumes. To do without it, put mount:PATH into inventory.dropped.",
         ) from error

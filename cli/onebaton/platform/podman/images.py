@@ -287,7 +287,7 @@ class PodmanBuild:
                 f"the base image {self.source} cannot be pulled",
                 details=completed.stderr.strip().splitlines()[-process.SHOWN_LINES :],
                 resolution="Correct `image.base` in cluster.yaml, or use `mmdebstrap:SUITE`, "
-                "which needs a Debian mirror only.",
+                "which downloads from Debian. Without internet access, see docs/offline.md.",
             )
 
     def clear(self, tag: str) -> None:
