@@ -70,7 +70,7 @@ class PlanView:
 def plan_roll(desired: DesiredState, world: World) -> Plan:
     """Plan the remaining steps of a rollout.
 
-    If the wanted image has another database schema, or the zone is a single server, the plan is a
+    If the target image has another database schema, or the zone is a single server, the plan is a
     cut-over (:mod:`onebaton.cutover.rules`), which keeps the old generation.
 
     :raises RefusedError: with the findings of all gates, or if a step would lose the quorum.
@@ -130,13 +130,13 @@ def cut_method(situation: Situation, plan: Plan) -> MethodName | None:
 def _roll_reason(situation: Situation, plan: Plan) -> str:
     old, new = len(situation.old), len(situation.new)
     if not plan.steps:
-        return "every server is on the wanted image, and nothing else is left"
+        return "every server is on the target image, and nothing else is left"
     digest = situation.desired.image.digest
     if old and all(m.node and m.node.spec.image_digest == digest for m in situation.old):
         return f"{old} of {old + new} servers have outdated settings or files"
     if old:
-        return f"{old} of {old + new} servers are not on the wanted image"
-    return f"{new} of {situation.desired.size} servers are on the wanted image, and steps remain"
+        return f"{old} of {old + new} servers are not on the target image"
+    return f"{new} of {situation.desired.size} servers are on the target image, and steps remain"
 
 
 def _rolled_in_clone(situation: Situation, *, dated: bool) -> str:

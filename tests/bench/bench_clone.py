@@ -105,7 +105,7 @@ def main() -> int:
         calm = time.monotonic()
         time.sleep(CALM_S)
         command = Running(lab.command("clone", "create", "big", "--json"))
-        command.wait_for_line("fence verified", timeout_s=300)
+        command.wait_for_line("isolation verified", timeout_s=300)
         begin = time.monotonic()
         command.wait_for_line("copied from", timeout_s=1800)
         end = time.monotonic()

@@ -309,7 +309,7 @@ def test_shipping_is_refused_beneath_a_running_server_and_over_a_gap(lab, port, 
         port.raft.ship_log(two, one)
     lab.write(one)
     lab.purge_log(one, below=port.raft.log_position(one).last_applied)
-    with pytest.raises(RefusedError, match="fell out of the log window"):
+    with pytest.raises(RefusedError, match="is too far behind to catch up"):
         port.raft.ship_log(one, two)
     port.database.seed(one, [two], timeout_s=TIMEOUT_S)
 

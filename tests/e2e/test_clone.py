@@ -294,7 +294,7 @@ def test_without_a_fence_it_is_refused_and_nothing_starts(production: Lab):
         outcome = run(lab.command("clone", "create", "open", config=config))
     outcome.show("a clone without a fence")
     assert outcome.status == REFUSED
-    assert "has no fence: production answers" in outcome.err
+    assert "is not isolated: production answers" in outcome.err
     assert f"{lab.net}.100:2633" in outcome.err
     # What looks on does see a clone that reaches production.
     assert capture.packets() != []

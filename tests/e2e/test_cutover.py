@@ -231,7 +231,7 @@ def killed_while_held(lab: Lab) -> None:
     """Kill the tool once the stand-by is held: the stand-by must not disturb the zone."""
     node = lab.addresses("b")[0]
     with running(lab.command("rollout", *ACCEPTED)) as command:
-        command.wait_for_line(r"\] start the next release[\s\S]*\] done")
+        command.wait_for_line(r"\] start the stand-by[\s\S]*\] done")
         command.signal(signal.SIGKILL)
         killed = command.finish()
     killed.show("rollout, killed while the stand-by was held")

@@ -88,7 +88,7 @@ def test_what_the_migrator_would_drop_is_found_and_the_zone_does_not_notice(docu
 
     with Knocking(node) as knocking:
         with running(command) as first:
-            first.wait_for_line("start of the next oned")
+            first.wait_for_line(r"starting OpenNebula \S+ in isolation: \d")
             first.signal(signal.SIGKILL)
             first.finish()
         # What is left runs behind its fence, on a database of its own, and is no member.
@@ -151,6 +151,6 @@ def require_told(lab: Lab, told: dict, documents: int, leader: object) -> None:
     assert told["notes"] == []
     assert told["peak_rss_bytes"] > 4 * 1024 * 1024
     parts = {part["what"]: part["seconds"] for part in told["forecast"]}
-    assert parts["start of the next oned"] > 0.5
+    assert parts["starting the new release"] > 0.5
     assert told["forecast_s"] == pytest.approx(sum(parts.values()), abs=0.1)
     assert told["log_index"] == int(leader[2])

@@ -257,4 +257,4 @@ def test_there_is_no_way_back(zone: Lab):
     outcome = run(zone.command("rollout", "--version", OLD))
     outcome.show("rollout to an older release")
     assert outcome.status == REFUSED
-    assert "the wanted image is older than the zone" in outcome.err
+    assert "the target image is older than the zone" in outcome.err

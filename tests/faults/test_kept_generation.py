@@ -106,7 +106,7 @@ def test_no_rollback_while_the_new_leader_cannot_be_stopped(kept: Trial):
 def test_nothing_is_made_final_while_either_generation_has_a_fault(kept: Trial):
     lab = kept.lab
     with changed(lab, kept.old(2), *UNMASKED):
-        require_refused(kept, "finalize", "is not seen stopped and masked")
+        require_refused(kept, "finalize", "is not confirmed as stopped and masked")
     with vip_added(lab, kept.new(2)):
         require_refused(kept, "finalize", "not on the leader's machine alone")
     stop_and_mask(lab, kept.new(3))

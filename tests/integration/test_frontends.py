@@ -459,7 +459,7 @@ def test_a_log_that_was_purged_asks_for_a_new_seed(lab, one, two):
     at = fe.raft.log_position(two).last_applied
     lab.sh(two, f"mariadb opennebula -e 'DELETE FROM logdb WHERE log_index > {at - 5}'")
     lab.sh(one, f"mariadb opennebula -e 'DELETE FROM logdb WHERE log_index < {at - 2}'")
-    with pytest.raises(RefusedError, match="fell out of the log window"):
+    with pytest.raises(RefusedError, match="is too far behind to catch up"):
         fe.raft.ship_log(one, two)
 
 

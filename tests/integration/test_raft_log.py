@@ -271,7 +271,7 @@ def test_a_target_outside_the_log_window_is_refused(pair):
     _copy(source, target)
     _write(source, range(4, 9))
     source.change("DELETE FROM logdb WHERE log_index < 6", what="purging", timeout_s=10)
-    with pytest.raises(RefusedError, match="fell out of the log window") as caught:
+    with pytest.raises(RefusedError, match="is too far behind to catch up") as caught:
         ship(source, target)
     assert "reseeded" in str(caught.value.resolution)
     assert raft_log.position(target) == LogPosition(3, 3, 1)

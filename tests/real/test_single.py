@@ -17,7 +17,7 @@ from tests.real.zone import Zone
 from onebaton import shell
 
 #: Lines of a rollout: while it copies, while the stand-by starts, and in the downtime.
-KILLED_AT = ("seed acceptance", "start the next release", "old servers stopped and masked: ")
+KILLED_AT = ("seed acceptance", "start the stand-by", "old servers stopped and masked: ")
 
 
 @pytest.fixture(scope="module")

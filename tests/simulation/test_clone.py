@@ -103,7 +103,7 @@ def test_a_node_that_reaches_a_front_end_gets_no_data(port):
     there.nodes.network.add(Place(PRODUCTION[1], port))
     with pytest.raises(RefusedError) as caught:
         there.make()
-    assert "has no fence" in caught.value.message
+    assert "is not isolated" in caught.value.message
     assert caught.value.details == (f"z-a1 reaches {PRODUCTION[1]}:{port}",)
     assert there.cluster.machines["z-a1"].database is None
     assert there.started == []
@@ -112,7 +112,7 @@ def test_a_node_that_reaches_a_front_end_gets_no_data(port):
 def test_a_node_that_reaches_a_hypervisor_is_not_started():
     there = Stage()
     there.nodes.network.add(Place(HYPERVISOR, 22))
-    with pytest.raises(RefusedError, match="has no fence"):
+    with pytest.raises(RefusedError, match="is not isolated"):
         there.make()
     assert there.started == []
 
@@ -166,7 +166,7 @@ def test_a_clone_that_serves_is_proved_on_all_its_machines():
     making.prove(before, started=True)
     assert making.exists()
     there.nodes.network.add(Place(HYPERVISOR, 22))
-    with pytest.raises(RefusedError, match="has no fence"):
+    with pytest.raises(RefusedError, match="is not isolated"):
         making.prove(before, started=True)
     there.cluster.machines["z-a1"].database.tables["user_pool"]["eve"] = "hers"
     with pytest.raises(RefusedError) as caught:

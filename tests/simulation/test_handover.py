@@ -142,7 +142,7 @@ def test_an_object_that_has_moved_on_gets_no_result(zone: Commands, is_asked_aga
     zone.cluster.clock.sleep(HOURS)
     request.owner = cloud.tenure if is_asked_again else None
     assert zone.run("recover") == 0, zone.err
-    assert ("it has moved on" in zone.err, cloud.performed) == (True, {})
+    assert ("its state has changed since" in zone.err, cloud.performed) == (True, {})
 
 
 def test_results_without_their_list_of_operations_stay_on_the_former_leader(zone: Commands):

@@ -129,7 +129,7 @@ def test_a_zone_that_takes_writes_is_not_restarted_because_the_tool_misses_a_ser
             raise UnavailableError("no route to it")
 
     cluster.api.before, cluster.machines["z-b2"].reachable = unreachable, False
-    with pytest.raises(RefusedError, match="not seen without a quorum"):
+    with pytest.raises(RefusedError, match="may still have a quorum"):
         Tool(cluster, goal).roll()
     assert (cluster.elections, len(cluster.servers)) == (["z-b1"], 2)
 

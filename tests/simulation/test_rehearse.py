@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 
 import pytest
 from tests.fakes.desired import desired, image
+from tests.fakes.reporter import ListReporter
 from tests.fakes.simulated import cluster as simulated
 from tests.fakes.simulated.cluster import TRAFFIC, SimulatedCluster, let_die
 from tests.fakes.simulated.raft import endpoint
@@ -152,7 +153,9 @@ def test_a_method_that_is_asked_for_and_not_proved_is_none():
 def test_the_copies_hold_what_was_written_meanwhile():
     there = stage()
     view = there.rehearse()
-    shipped = next(p.what for p in view.parts if p.what.startswith("log shipped again"))
+    shipped = next(
+        p.what for p in view.parts if p.what.startswith("catching up with the zone again")
+    )
     (records,) = map(int, re.findall(r"\((\d+) records\)", shipped))
     # While a copy was premigrated, clients went on writing.
     assert records > 0
@@ -404,3 +407,15 @@ def test_findings_of_fsck_are_told_apart_and_ended_vms_are_named():
 def test_a_crash_of_fsck_fails_the_rehearsal():
     with pytest.raises(StepFailedError, match="onedb fsck of the copy ended with status 255"):
         stage(FakeMigrator(NEXT_SCHEMA, fsck_status=255)).rehearse()
+
+
+def test_inner_parts_are_shown_only_with_verbose():
+    there = stage()
+    tool, reporter = Tool(there.cluster, there.goal), ListReporter()
+    ctx = replace(tool.ctx, reporter=reporter)
+    rehearsal = Rehearsal(ctx, there.migrations, there.goal, "", Stopwatch(ctx), there.isolate, -1)
+    parts = rehearsal.run(accepted=(), keep=False).parts
+    notes, details = "\n".join(reporter.notes), "\n".join(reporter.details)
+    assert "starting OpenNebula 7.0.2 in isolation" in notes
+    assert "rows that test the sync" in details
+    assert all((part.what in notes) != (part.what in details) for part in parts)

@@ -172,7 +172,8 @@ def test_the_joins_after_a_cut_wait_for_nobody() -> None:
     staging = Staging(StagesConfig(approve=("cut", "joined")))
     taken, report = run(cluster, goal, staging)
     assert taken[-1] == "hold:z-b1"
-    assert "stand-by is held" in report.notes[1]
+    assert report.title.endswith("is paused; the zone is running")
+    assert "stand-by can wait" in report.notes[1]
     approve(staging, cluster)
     assert run(cluster, goal, staging)[1].ending == "finished"
     assert_served_by_the_new(cluster, goal)

@@ -18,7 +18,7 @@ def test_a_surge_of_three_line_by_line():
     world = lab.observe()
     view = describe_roll(lab.desired, world, plan_roll(lab.desired, world))
     assert view.title == "roll zone z"
-    assert view.reason == "3 of 3 servers are not on the wanted image"
+    assert view.reason == "3 of 3 servers are not on the target image"
     assert (view.from_version, view.to_version) == ("6.10.0", "6.10.5")
     assert [f"{row.number} {row.what} ({row.quorum})" for row in view.steps] == [
         "1 provision z-b1 (10.0.0.21), z-b2 (10.0.0.22), z-b3 (10.0.0.23) from onebaton/z:6.10.5 "
@@ -63,7 +63,7 @@ def test_nothing_to_do():
     assert plan == Plan()
     view = describe_roll(lab.desired, world, plan)
     assert view.steps == ()
-    assert view.reason == "every server is on the wanted image, and nothing else is left"
+    assert view.reason == "every server is on the target image, and nothing else is left"
 
 
 def view_of(lab: Lab) -> PlanView:
@@ -88,9 +88,8 @@ def test_a_cut_over_with_the_held_stand_by_line_by_line():
     assert [f"{row.number} {row.what} ({row.quorum})" for row in view.steps[2:6]] == [
         "3 premigrate copies on z-b1, z-b2, z-b3 "
         "(2 of 3 needed, 3 healthy seen, survives 1 more failure)",
-        "4 start the next release on z-b1, held: it cannot win an election "
-        "(2 of 3 needed, 3 healthy seen, survives 1 more failure)",
-        "5 cut over to z-b1, which is held (the zone restarts: 1 of 1 needed then)",
+        "4 start the stand-by z-b1 (2 of 3 needed, 3 healthy seen, survives 1 more failure)",
+        "5 cut over to the stand-by z-b1 (the zone restarts: 1 of 1 needed then)",
         "6 join z-b2 (2 of 2 needed, 1 healthy seen, no quorum)",
     ]
 

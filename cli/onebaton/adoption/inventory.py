@@ -233,7 +233,7 @@ def _units_without_files(inventory: Inventory, config: ClusterConfig) -> Iterato
         own, files = items.get(f"unit:{unit}"), filter(None, map(items.get, list_unit_files(unit)))
         dropped = [file.id for file in files if fate_of(file, config) == "dropped"]
         if own is not None and dropped and not own.package:
-            problem = f"it is baked, but {dropped[0]} is dropped: give both the same fate"
+            problem = f"it is baked, but {dropped[0]} is dropped: put both into the same list"
             yield Undecided(own.id, own.what, own.servers, problem=problem)
 
 

@@ -25,7 +25,7 @@ class Update:
 def update_section(
     ssh: Ssh, hosts: Sequence[SshTarget], config: ClusterConfig, base: Path, *, fetch: bool
 ) -> Update:
-    """Extend the configured entries with a proposal for each item without a fate.
+    """Extend the configured entries with a proposal for each unlisted item.
 
     :param base: the configuration's directory.
     :param fetch: copy the baked files, also the proposed ones.

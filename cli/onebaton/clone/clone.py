@@ -354,14 +354,14 @@ class CloneBuilder:
         }
         if reached:
             raise RefusedError(
-                f"the clone {self.desired.zone} has no fence: production answers",
+                f"the clone {self.desired.zone} is not isolated: production answers",
                 details=[
                     f"{name} reaches {name_some(found, 6)}" for name, found in reached.items()
                 ],
                 resolution="Isolate the clone's subnet from production's servers and hosts "
                 f"(clones.fence: platform does). {_REFRESH_OR_DESTROY}",
             )
-        self.watch.since(begin, f"fence verified ({len(tried)} production endpoints probed)")
+        self.watch.since(begin, f"isolation verified ({len(tried)} production endpoints probed)")
 
     def exists(self) -> bool:
         present = {n.spec for n in self.ctx.platform.nodes() if n.state is NodeState.RUNNING}

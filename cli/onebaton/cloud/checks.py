@@ -24,7 +24,7 @@ _MESSAGES = {
         "nodes' addresses.",
     ),
     "way-back": (
-        "oneadmin on {name} cannot log in back to {node}, as undeploying a VM needs",
+        "oneadmin on {name} cannot log in to {node}, as undeploying a VM needs",
         "Let hypervisors reach port 22 of the new nodes (on AWS: platform.access.hypervisors). "
         "oneadmin's public key has to be in its own authorized_keys.",
     ),

@@ -231,7 +231,7 @@ class SshCloud(Cloud):
         back = back or choose_reverse_logins(
             targets, (name for name in targets.hypervisors if (f"hypervisor:{name}", "") in reached)
         )
-        ctx.reporter.progress(f"checking reverse logins, datastores and hooks on {names}")
+        ctx.reporter.progress(f"checking ssh from hypervisors, datastores and hooks on {names}")
 
         def rest(host: SshTarget) -> Results:
             logged_in = passed(logins[host])
@@ -423,11 +423,12 @@ def _count(results: Results) -> list[str]:
     words = {
         "hypervisor": ("hypervisor", "hypervisors"),
         "bridge": ("storage server", "storage servers"),
-        "way-back": ("login back", "logins back"),
+        "way-back": ("hypervisor", "hypervisors"),
         "datastore": ("datastore", "datastores"),
         "datastore-driver": ("storage driver", "storage drivers"),
         "hook": ("hook", "hooks"),
         "ldap": ("LDAP server", "LDAP servers"),
     }
     counts = {kind: sum(item[0] == kind for item in items) for kind in words}
-    return [plural(count, *words[kind]) for kind, count in counts.items() if count]
+    prefixes = {"way-back": "ssh from "}
+    return [prefixes.get(kind, "") + plural(n, *words[kind]) for kind, n in counts.items() if n]

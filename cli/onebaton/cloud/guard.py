@@ -164,8 +164,8 @@ class CloudGuard:
             raise RefusedError(
                 f"the cloud would not work on {names}; the old generation still serves",
                 details=[*list_failures(findings.failures)],
-                resolution=f"{list_remedies(findings.failures)} Then: {self.retry_command}. For another "
-                f"image, run `onebaton abort` before the bake. {_offer(findings)}",
+                resolution=f"{list_remedies(findings.failures)} Then: {self.retry_command}. "
+                f"For another image, run `onebaton abort` before the bake. {_offer(findings)}",
                 losses=findings.losses,
             )
         if findings.checked:

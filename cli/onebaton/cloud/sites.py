@@ -54,7 +54,7 @@ def ask_sites(
     script = shell.script(
         "cloud/sites.sh", urls=known, ports=unknown, address=address, port=api_port
     )
-    rows = group_rows(ssh.run(host, script, timeout_s=60, what="asking the web sites").stdout)
+    rows = group_rows(ssh.run(host, script, timeout_s=60, what="checking the web sites").stdout)
     answers = {url: Answer(int(code or 0), cert) for url, code, cert in rows.get("site", ())}
     return Sites(dict(sorted(answers.items())), "proxy" in rows)
 

@@ -71,7 +71,7 @@ def drift(call: Call) -> Answer:
 def verify(call: Call) -> Answer:
     """Check that the cloud works, from every server.
 
-    Checks the logins to the hypervisors and back, datastores, hooks, LDAP, the ports of the virtual
+    Checks ssh to and from the hypervisors, datastores, hooks, LDAP, the ports of the virtual
     IP and the monitoring. If verify.template is set, a canary VM is deployed, undeployed, resumed
     and terminated. The hypervisors get the ssh host keys of the nodes. The status is 1 if something
     does not work.

@@ -92,7 +92,7 @@ def abort(call: Call) -> Answer:
     """Abort an unfinished rollout, and return to the old generation.
 
     The new servers leave the zone one at a time, and their nodes are destroyed. It is refused if
-    the old generation cannot carry the zone any more; the message names what to run instead. A swap
+    the old generation cannot run the zone any more; the message names what to run instead. A swap
     is undone by another swap, as long as a machine of the old image exists. After ^C or a kill, run
     it again to resume.
     """

@@ -66,6 +66,6 @@ def recover(call: Call) -> Answer:
     It delivers the results of drivers that have outlived a planned leader change. Then it inspects
     the hosts and datastores of each VM, image, backup job and service that a former
     leader left in a transient state. Operations of the present leader are not touched. It asks
-    first if one began more than a day ago. The status is 1 if one is left to you.
+    first if one began more than a day ago. The status is 1 if one needs your decision.
     """
     return Answer(usecases.recover.recover_operations(call.obj))

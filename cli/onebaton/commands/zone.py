@@ -124,7 +124,7 @@ def inventory(
         ),
     ] = False,
 ) -> Answer:
-    """Print the section `inventory` of cluster.yaml, with a proposal for each item without a fate.
+    """Print the section `inventory` of cluster.yaml, with a proposal for each unlisted item.
 
     The front-ends are only read. The status is 3 if there is such an item; otherwise 0.
     """

@@ -131,7 +131,7 @@ def _incomplete(world: World, last_cutover: CutoverRecord, size: int) -> Iterato
         yield Finding(
             "server-unhealthy",
             f"server {member.server.id} ({member.server.name}) is {member.health.value}",
-            member.problem or "it was not seen healthy",
+            member.problem or "its health is unknown",
             "Repair it first: a rollback is possible only while the old generation is kept.",
         )
     if len(world.members) < size:
@@ -165,10 +165,12 @@ def _not_stopped_and_masked(world: World, old: tuple[Node, ...]) -> Iterator[Fin
         if node.state is not NodeState.RUNNING:
             continue
         if facts is None or facts.oned_active or not facts.oned_masked:
-            seen = "runs" if facts is not None and facts.oned_active else "is not seen masked"
+            seen = (
+                "runs" if facts is not None and facts.oned_active else "is not confirmed as masked"
+            )
             yield Finding(
                 "old-node-unmasked",
-                f"the old node {node.spec.name} is not seen stopped and masked",
+                f"the old node {node.spec.name} is not confirmed as stopped and masked",
                 world.why_uninspected(node.host) if facts is None else f"oned {seen}",
                 f"Stop and mask opennebula.service on {node.spec.name}.",
             )

@@ -91,7 +91,7 @@ class Hold(Step):
         return f"hold:{self.node}"
 
     def __str__(self) -> str:
-        return f"start the next release on {self.node}, held: it cannot win an election"
+        return f"start the stand-by {self.node}"
 
     def world_after(self, situation: Situation) -> World:
         def held(facts: FrontEndFacts) -> FrontEndFacts:
@@ -227,7 +227,7 @@ def wait_until_candidate(ctx: StepContext, host: SshTarget) -> None:
         return True if status.state is RaftState.CANDIDATE else Pending(status.state.name.lower())
 
     ctx.wait_for(
-        f"{host.name} to stand for an election that it cannot win",
+        f"{host.name} to be ready as a stand-by",
         poll,
         timeout_s=ctx.timeouts.start_s,
     )

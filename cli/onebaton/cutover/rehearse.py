@@ -61,7 +61,7 @@ KEPT_LINES = 1000
 
 @dataclass(slots=True)
 class Rehearsal:
-    """One rehearsal of one image; ``retry_command`` is the command that repeats it, for messages.
+    """One rehearsal of one image; ``retry_command`` repeats it, for messages.
 
     :param isolate: fences the node off from a server, and from all else, and stops its jobs.
     :param revision: of its node; negative.
@@ -86,7 +86,7 @@ class Rehearsal:
         spec = replace(situation.targets[0], revision=self.revision)
         try:
             source, host = self._create_and_seed(situation, spec)
-            self._catch_up(source.host, host, "log shipped until in sync")
+            self._catch_up(source.host, host, "catching up with the zone")
             view = self._check_schema(situation, source, host, began_at)
             if view.verdict == "cut-over":
                 view = self._migrate_copies(source, host, accepted, view)
@@ -178,7 +178,7 @@ class Rehearsal:
         if blockers:
             run_step(Destroy(blockers), ctx, situation.world, retry_command=self.retry_command)
         run_step(Provision((spec,)), ctx, situation.world, retry_command=self.retry_command)
-        self.watch.since(begin, "one node of the new image", duration.NODE)
+        self.watch.since(begin, "creating a temporary node", duration.NODE)
         there = replace(situation.world, nodes=tuple(ctx.platform.nodes()))
         host = host_named(there, spec.name)
         self.isolate(host, source.host)
@@ -190,7 +190,7 @@ class Rehearsal:
             begin = ctx.clock.monotonic()
             seed = Seed(source.host.name, (spec.name,))
             run_step(seed, ctx, there, retry_command=self.retry_command)
-            self.watch.since(begin, f"seed from {source.host.name}, without locks", duration.SEED)
+            self.watch.since(begin, f"copying the database from {source.host.name}", duration.SEED)
         ctx.configure(host, SOLO_ID)
         return source, host
 
@@ -207,7 +207,7 @@ class Rehearsal:
                     f"{free >> 20} MiB free, {needed >> 20} MiB needed for a database of "
                     f"{size >> 20} MiB"
                 ],
-                resolution=f"Give the nodes of the new image a larger disk, then: {self.retry_command}",
+                resolution=f"Give the new nodes a larger disk, then: {self.retry_command}",
             )
 
     def _clean_up(self, spec: NodeSpec, *, keep: bool) -> None:
@@ -238,7 +238,7 @@ class Rehearsal:
         """Ship the zone's log until the replica is in sync; ``what`` is for the report."""
         begin = self.ctx.clock.monotonic()
         records = ship_until_caught_up(self.ctx, source, host)
-        self.watch.since(begin, f"{what} ({records} records)")
+        self.watch.since(begin, f"{what} ({records} records)", is_detail=True)
 
     def _check_schema(
         self, situation: Situation, source: Member, host: SshTarget, began_at: float
@@ -287,15 +287,15 @@ class Rehearsal:
         files = migrations.secret_files(host)
         failed = self._premigrate(host)
         # Production's writes in the meantime have to be transferred in batches.
-        self._catch_up(source.host, host, "log shipped again until in sync")
+        self._catch_up(source.host, host, "catching up with the zone again")
         begin = ctx.clock.monotonic()
         ctx.frontends.raft.ship_log(source.host, host)
         records_s = ctx.clock.monotonic() - begin
         log_index = ctx.frontends.raft.log_position(host).last_applied
         begin = ctx.clock.monotonic()
-        ctx.reporter.progress("copying the database beside the replica")
+        ctx.reporter.progress("copying the database for the migration")
         migrations.copy(host, timeout_s=ctx.timeouts.seed_s)
-        watch.since(begin, "copy beside the replica", duration.COPY)
+        watch.since(begin, "copying the database for the migration", duration.COPY, is_detail=True)
         before = migrations.contents(host)
         ctx.reporter.progress("onedb upgrade of the copy")
         upgrade = migrations.upgrade(host, timeout_s=ONEDB_TIMEOUT_S)
@@ -365,13 +365,14 @@ class Rehearsal:
         migrator itself is broken, the rehearsal fails at the whole copy.
         """
         begin = self.ctx.clock.monotonic()
-        self.ctx.reporter.progress("premigrating a copy, without a sample of its rows")
+        self.ctx.reporter.progress("migrating a copy ahead, as for a stand-by")
         try:
             rows = self.migrations.premigrate(host, timeout_s=ONEDB_TIMEOUT_S)
         except StepFailedError as error:
             self.ctx.reporter.warn(f"no copy could be premigrated: {error.message}")
             return _disproof(error)
-        self.watch.since(begin, f"a premigrated copy, {rows} rows held back")
+        what = f"migrating a copy ahead, without {rows} rows that test the sync"
+        self.watch.since(begin, what, is_detail=True)
         return None
 
     def _prove(self, host: SshTarget) -> PremigrationProof:
@@ -383,7 +384,7 @@ class Rehearsal:
             self.ctx.reporter.warn(f"the changes could not be transferred: {error.message}")
             return _disproof(error)
         rows = sum(proof.rows.values())
-        self.watch.since(begin, f"{rows} rows transferred in batches, all tables compared")
+        self.watch.since(begin, f"syncing {rows} changed rows, and comparing all tables")
         return proof
 
     def _with_proof(
@@ -425,12 +426,13 @@ class Rehearsal:
         :returns: duration of the start in seconds, and number of objects by table.
         """
         ctx, migrations = self.ctx, self.migrations
-        ctx.reporter.progress("starting the next oned on the copy, fenced off")
+        what = f"starting OpenNebula {self.desired.image.version} in isolation"
+        ctx.reporter.progress(what)
         start_s = migrations.start_fenced(host, outside=outside, timeout_s=ctx.timeouts.start_s)
-        self.watch.note("start of the next oned, fenced off", start_s, duration.START)
+        self.watch.note(what, start_s, duration.START)
         begin = ctx.clock.monotonic()
         pools = migrations.read_pools(host, session_of(*ctx.credentials()), rows)
-        self.watch.since(begin, f"{len(pools)} pools read")
+        self.watch.since(begin, f"reading {len(pools)} pools through the API")
         ctx.frontends.service.stop(host, mask=True, timeout_s=ctx.timeouts.stop_s)
         return start_s, pools
 
@@ -501,7 +503,7 @@ def unused_acceptances(tables: Iterable[TableRow], accepted: Collection[str]) ->
 def unanswered(rows: Mapping[str, int], pools: Mapping[str, int]) -> tuple[str, ...]:
     """Name the pools for which ``oned`` returns more or fewer objects than there are rows."""
     return tuple(
-        f"{name} holds {rows[name]} rows, but the next oned returns {count} objects"
+        f"{name} holds {rows[name]} rows, but the new release returns {count} objects"
         for name, count in sorted(pools.items())
         if rows.get(name) != count
     )
@@ -530,7 +532,7 @@ def estimate_offline(*, upgrade_s: float, start_s: float) -> tuple[PartRow, ...]
         PartRow("the last log records", 0.7, _MEASURED_BEFORE),
         PartRow("writing the server list", 1.0, _MEASURED_BEFORE),
         PartRow("onedb upgrade of the whole database", upgrade_s, _MEASURED_HERE),
-        PartRow("start of the next oned", start_s, _MEASURED_HERE),
+        PartRow("starting the new release", start_s, _MEASURED_HERE),
         PartRow("election", _ELECTION_S, _MEASURED_BEFORE),
     )
 
@@ -559,7 +561,7 @@ def choose_method(options: CutoverOptions, view: RehearsalView) -> tuple[MethodN
     method: MethodName
     if view.ahead_proven and options.method != "plain":
         method, named = "stand-by", "the held stand-by"
-        because = "a premigrated copy ended up equal to one migrated whole"
+        because = "the premigrated copy equals a fully migrated one"
     elif options.method == "stand-by":
         return None, f"the held stand-by was requested, but not proven: {doubts}"
     else:

@@ -72,11 +72,11 @@ def one_schema(situation: Situation) -> Iterator[Finding]:
 
 
 def catalogue_consistent(situation: Situation) -> Iterator[Finding]:
-    """No server of the wanted image is in the zone: it could not run on the zone's schema."""
+    """No server of the target image is in the zone: it could not run on the zone's schema."""
     if situation.new:
         yield Finding(
             "catalogue-wrong",
-            "servers of the wanted image run in the zone, on another schema than it requires",
+            "servers of the target image run in the zone, on another schema than it requires",
             f"{', '.join(m.server.name for m in situation.new)}: {situation.schema}, and the "
             f"catalogue says {situation.desired.image.schema}",
             "The image's catalogue entry is wrong: bake it again (`onebaton bake --force`).",
@@ -91,7 +91,7 @@ def not_newer(situation: Situation) -> Iterator[Finding]:
     if version_key(schema.local) > version_key(required.local):
         yield Finding(
             "database-newer",
-            "the zone's database is newer than the wanted image",
+            "the zone's database is newer than the target image",
             f"its schema is {schema}, the image requires {required}",
             "OpenNebula cannot downgrade: bake a release of this schema or later.",
         )
@@ -188,7 +188,7 @@ def standby_proven(situation: Situation) -> Iterator[Finding]:
     if cut.method == "stand-by" and cut.rehearsal is not None and not cut.rehearsal.ahead_proven:
         yield Finding(
             "standby-unproven",
-            "a premigrated copy was not proven equal to one migrated whole",
+            "a premigrated copy was not proven equal to a fully migrated one",
             "; ".join(cut.rehearsal.doubts) or f"not tried in {cut.rehearsal.kept_as}",
             "Use the offline migration (`--cut plain`), or let the rehearsal decide (`--cut "
             "auto`).",
@@ -291,7 +291,7 @@ def _not_continuable(situation: Situation) -> Iterator[Finding]:
             "cutover-to-other-image",
             "a cut-over to another image is in progress",
             f"to {last_cutover.image_digest} on {last_cutover.node}, and "
-            f"{image.short} ({image.digest}) is wanted",
+            f"{image.short} ({image.digest}) is configured",
             "Resume with that image (restore image.version), or roll back: `onebaton rollback`.",
         )
     elif all(
@@ -301,7 +301,7 @@ def _not_continuable(situation: Situation) -> Iterator[Finding]:
         yield Finding(
             "cutover-node-gone",
             f"the target node of the interrupted cut-over is gone: {last_cutover.node}",
-            "the platform has no such node of the wanted image",
+            "the platform has no such node of the target image",
             "Roll the cut-over back: `onebaton rollback`.",
         )
 
@@ -325,7 +325,7 @@ def assign_vip(situation: Situation) -> Choice | None:
     solo = situation.world.solo
     if solo is None or solo.facts is None or (solo.facts.holds_vip and not solo.facts.lacks_vips):
         return None
-    return AssignVip(solo.host.name), "clients can move there now; the cut moves it on"
+    return AssignVip(solo.host.name), "clients can use the virtual IP before the cut"
 
 
 def keep_hypervisor(situation: Situation) -> Choice | None:
@@ -333,7 +333,9 @@ def keep_hypervisor(situation: Situation) -> Choice | None:
     if single is None or single.facts is None or not single.facts.bound_objects:
         return None
     changed = describe_bound(single.facts.bound_objects)
-    return KeepHypervisor(single.host.name), f"it stays one, with its VMs; this sets {changed}"
+    return KeepHypervisor(
+        single.host.name
+    ), f"it stays a hypervisor, with its VMs; this sets {changed}"
 
 
 def provision_all(situation: Situation) -> Choice | None:
@@ -358,8 +360,8 @@ def prepare(situation: Situation) -> Choice | None:
         return None
     return (
         Prepare(source_name(situation, _first(situation)), targets),
-        f"migrated to schema {situation.desired.image.schema} while the zone serves, and kept "
-        "in sync",
+        f"migrated to schema {situation.desired.image.schema} while the zone is running, and "
+        "kept in sync",
     )
 
 
@@ -369,7 +371,7 @@ def hold(situation: Situation) -> Choice | None:
         return None
     return (
         Hold(first.name, source_name(situation, first), _completed(situation, first.name)),
-        "so that the write downtime includes neither its start nor the migration",
+        "keeps its start and the migration out of the downtime",
     )
 
 

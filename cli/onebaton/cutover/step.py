@@ -62,7 +62,7 @@ class CutOver(Step):
 
     def __str__(self) -> str:
         if self.method == "stand-by":
-            return f"cut over to {self.node}, which is held"
+            return f"cut over to the stand-by {self.node}"
         return f"cut over to {self.node} by offline migration: migrate during the downtime"
 
     def quorum_during(self, situation: Situation) -> Quorum:

@@ -51,7 +51,7 @@ class DoctorInputs:
 
     :param monitored_at: the hypervisors' monitoring address.
     :param hook: the leader's, as new nodes get it.
-    :param baked: the wanted image exists; if not, its schema in ``situation`` is unknown.
+    :param baked: the target image exists; if not, its schema in ``situation`` is unknown.
     :param dropped: the entries of ``inventory.dropped``.
     :param placement: of the existing and the desired nodes.
     :param host_findings: of the hypervisors' pre-flight; ``None`` if it did not run.

@@ -58,7 +58,7 @@ class DriftInputs:
 
     :param monitored_at: the hypervisors' monitoring address.
     :param unbaked: why there is no wanted image; empty if there is one.
-    :param channel: the wanted image's channel; ``None`` for the newest image of its version.
+    :param channel: the target image's channel; ``None`` for the newest image of its version.
     :param revoked: the reasons, by image digest.
     :param settings: what onebaton would write into ``oned.conf``, by server id and setting.
     :param pending: changes that Terraform would make to the existing nodes.

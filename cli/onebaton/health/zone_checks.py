@@ -267,7 +267,7 @@ def grpc(case: DoctorInputs) -> Iterator[Finding]:
 
 @check("target", because="a new schema needs a rehearsal, and OpenNebula has no downgrade")
 def target(case: DoctorInputs) -> Iterator[Finding]:
-    """The zone can be upgraded to the wanted image."""
+    """The zone can be upgraded to the target image."""
     image = case.situation.desired.image
     if not case.baked:
         yield warning(

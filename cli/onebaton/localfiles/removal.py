@@ -88,8 +88,8 @@ class RemovalGuard:
             raise RefusedError(
                 f"{host.name} is not destroyed: it may have the only copy of {names}",
                 details=[f"the files were not moved: {cause.message}", *cause.details],
-                resolution=f"{cause.resolution or 'Check `onebaton status`.'} To give the files "
-                f"up: {offer_losses(losses)}",
+                resolution=f"{cause.resolution or 'Check `onebaton status`.'} To discard the "
+                f"files: {offer_losses(losses)}",
                 losses=losses,
             ) from cause
 

@@ -57,7 +57,7 @@ class BlockedError(RefusedError):
 
 
 def refuse_if_any(zone: str, findings: Sequence[Finding], *, retry_command: str) -> None:
-    """Raise a BlockedError with all findings, if any; ``retry_command`` is the command to retry with."""
+    """Raise a BlockedError with all findings, if any."""
     if not findings:
         return
     count = f"{len(findings)} problems block" if len(findings) > 1 else "1 problem blocks"

@@ -99,7 +99,8 @@ class SshFrontEnds(NodeAdapter, FrontEnds):
             return Pending("; ".join([error.message, *error.details[-1:]]))
         state = done.stdout.strip()
         if state not in ("running", "degraded"):
-            return Pending(f"the boot is {state or 'not over'}")
+            is_booting = state in ("", "initializing", "starting")
+            return Pending("still booting" if is_booting else f"systemd reports {state}")
         return None if done.status == 0 else Pending("MariaDB does not answer")
 
     def read_files(self, host: SshTarget, others: Sequence[SshTarget] = ()) -> FrontEndFiles:

@@ -58,7 +58,8 @@ class StrandedError(StepFailedError):
         super().__init__(
             f"{count} a decision: {name_some([decision.subject for decision in left], 3)}",
             details=[*map(str, left)],
-            resolution=f"The zone serves. Follow each remedy on the leader, then: {retry_command}",
+            resolution="The zone is running. "
+            f"Follow each remedy on the leader, then: {retry_command}",
         )
 
 
@@ -243,7 +244,7 @@ class Recovery:
             decision = replace(decision, error_digest=operation.error_digest)
         self._save(decision)
         self._perform(operation, verdict.actions)
-        if decision.outcome != "undecided":  # StrandedError lists the others
+        if decision.outcome != "undecided":  # StrandedError lists the undecided
             self._ctx.reporter.note(decision.note)
         if decision.follow_up is not None:
             self._follow_up(decision)

@@ -65,7 +65,7 @@ def _details(view: RehearsalView) -> Parts:
     if view.forecast_ahead:
         yield tabulate_seconds("estimated write downtime, held stand-by", view.forecast_ahead)
     if view.way is not None:
-        yield f"a rollout will take: {view.why_this_way}"
+        yield f"method of the cut-over: {view.why_this_way}"
     if view.measured:
         yield tabulate_gaps(view.measured)
 
@@ -80,7 +80,7 @@ def _migrated(view: RehearsalView) -> Parts:
     yield Columns(heads, rows, right=("rows before", "after"))
     yield f"{len(view.tables) - len(touched)} of {len(view.tables)} tables are unchanged"
     yield f"files in /var/lib/one/.one: {'; '.join(view.files) or 'none changed'}"
-    yield f"pools read through the next oned: {format_counts(view.pools)}"
+    yield f"pools read through the new release: {format_counts(view.pools)}"
     yield (
         f"database {amount(view.database_bytes)}, migrator's peak memory "
         f"{amount(view.peak_rss_bytes)}, errors found by fsck {view.fsck_errors}"
@@ -89,7 +89,7 @@ def _migrated(view: RehearsalView) -> Parts:
 
 def _findings(view: RehearsalView) -> Parts:
     removed = [f"{row} is {row.change}" for row in view.removed]
-    yield from _listed("the migrators print", view.warnings)
+    yield from _listed("warnings of the migration", view.warnings)
     yield from _listed("OpenNebula will no longer manage these", removed)
     yield from _listed(
         "fsck finds in production already; for these, see `onebaton fsck` after the upgrade",
@@ -113,7 +113,7 @@ def _premigrated(view: RehearsalView) -> Parts:
         yield f"premigrated, then synced in batches: {rows}"
     if view.batch_s is not None:
         yield (
-            f"compared with those migrated whole: all {len(view.tables)} tables; the last batch "
+            f"compared with a full migration: all {len(view.tables)} tables; the last batch "
             f"took {view.batch_s:.1f} s"
         )
     if view.stamps:

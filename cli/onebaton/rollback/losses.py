@@ -78,7 +78,7 @@ def require_accepted(
     retry_command: str,
     more: Sequence[str] = (),
 ) -> None:
-    """Refuse dangerous differences; ``more`` are further details, and ``retry_command`` is the command."""
+    """Refuse dangerous differences; ``more`` are further details."""
     is_dangerous = isinstance(found, Unknown) or any(one.is_dangerous for one in found)
     if is_dangerous and not accepted.allows_stale_objects:
         raise RefusedError(

@@ -144,7 +144,7 @@ def no_foreign_servers(situation: Situation) -> Iterator[Finding]:
             "zone-exists",
             "a zone already runs here",
             f"server {server.id} ({server.name}) answers at {server.endpoint} and is not on a "
-            "node of the wanted image and size",
+            "node of the target image and size",
             "Use `onebaton rollout` to bring that zone onto this image, or configure addresses "
             "that are free.",
         )

@@ -295,7 +295,11 @@ def no_skipped_records(situation: Situation) -> Iterator[Finding]:
         if member.comparison is not None and member.comparison.tables:
             yield diverged_finding(member, member.comparison, _reseed_remedy(situation, member))
         elif member.health is Health.HEALTHY:  # otherwise its health is the finding
-            problem = member.comparison.problem if member.comparison else "the mark is new"
+            problem = (
+                member.comparison.problem
+                if member.comparison
+                else "the record was marked only just now"
+            )
             yield Finding(
                 "not-compared",
                 f"the data of {member.server.name} could not be compared with the zone's",
@@ -457,7 +461,7 @@ def same_schema(situation: Situation) -> Iterator[Finding]:
     if required == UNKNOWN_SCHEMA:
         yield Finding(
             "image-schema-unknown",
-            "the database schema of the wanted image is unknown",
+            "the database schema of the target image is unknown",
             f"{situation.desired.image.short} was never booted to read it",
             "Bake it again (`onebaton bake --force`).",
         )
@@ -475,7 +479,7 @@ def same_schema(situation: Situation) -> Iterator[Finding]:
         version = situation.desired.image.version
         yield Finding(
             "other-schema",
-            "the wanted image has another database schema: this is a cut-over, not a roll",
+            "the target image has another database schema: this is a cut-over, not a roll",
             f"{seen}; {version} requires {required}",
             "`onebaton rollout` carries it out once it was rehearsed (`onebaton rehearse --version "
             f"{version}`). Or choose a version of the same schema.",
@@ -515,7 +519,7 @@ def not_older(situation: Situation) -> Iterator[Finding]:
     if version_key(newest) > version_key(desired):
         yield Finding(
             "image-older",
-            "the wanted image is older than the zone",
+            "the target image is older than the zone",
             f"{running[newest]} runs {newest}, the image has {desired}",
             f"Bake {newest} or later.",
         )
@@ -574,7 +578,7 @@ def no_overlap_with_kept(situation: Situation) -> Iterator[Finding]:
     if taken:
         yield Finding(
             "places-occupied",
-            "the old generation of a cut-over occupies the places of the new nodes",
+            "the old generation of a cut-over uses the new nodes' addresses",
             f"needed: {', '.join(taken)}",
             FINALIZE_OR_UNDO,
         )
@@ -626,7 +630,7 @@ def same_schema_only(situation: Situation) -> Iterator[Finding]:
             "swap-changes-schema",
             "a change of the database schema cannot be swapped",
             f"the zone has schema {situation.schema}, {image.version} requires {image.schema}; the "
-            "old machines have to stay until the cut-over is final, in their places",
+            "old machines have to stay until the cut-over is final, at their addresses",
             "Set rollout.strategy to surge: the cut-over brings the new generation up beside the "
             "old one.",
         )
@@ -658,7 +662,7 @@ def in_place(situation: Situation) -> Iterator[Finding]:
         if spec is None or spec.name != server.name or (node and node.spec.name != spec.name):
             yield Finding(
                 "swap-out-of-place",
-                f"server {server.id} ({server.name}) is not in a place of generation "
+                f"server {server.id} ({server.name}) is not at an address of generation "
                 f"{situation.slot}",
                 f"it answers at {server.endpoint}",
                 f"A swap takes over names and addresses of network.generations. {OTHER_STRATEGY}",

@@ -283,7 +283,7 @@ def heal_member(situation: Situation) -> Choice | None:
 
 
 def destroy_blocking(situation: Situation) -> Choice | None:
-    return destroy_nodes(situation.blocking, "its place is needed for a new node")
+    return destroy_nodes(situation.blocking, "a new node needs its address")
 
 
 def free_addresses(situation: Situation) -> Choice | None:
@@ -325,7 +325,7 @@ def restart(situation: Situation) -> Choice | None:
         unknown = [s.name for s in others if s.known_as not in member.facts.known_servers]
         chosen = situation.is_preferred_leader(member)
         if chosen and not preferred:
-            why = "it is to win the election, and needs the shorter timeout for it"
+            why = "the next leader needs a shorter election timeout"
         elif unknown and not chosen:
             why = f"it does not know {', '.join(unknown)}, and could not forward writes there"
         elif situation.old_leads and preferred and not chosen:
@@ -414,7 +414,7 @@ def _join(situation: Situation, spec: NodeSpec, why: str) -> Choice:
     preferred = first and situation.old_leads
     source = source_name(situation, spec)
     if preferred:
-        why += "; the first is known to all later ones, so it is the one to lead"
+        why += "; the first will lead, because all later ones know it"
     later = tuple(s for s in situation.waiting if s != spec)
     # After an interrupted join, the later nodes may be missing or not seeded yet.
     together = all(is_seeded(situation, s) for s in later)

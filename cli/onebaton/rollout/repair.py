@@ -438,7 +438,7 @@ def move_leadership(situation: Situation) -> Choice | None:
 
 def destroy_replaced(situation: Situation) -> Choice | None:
     gone = [node for node in situation.leftovers if situation.desired.replaces(node)]
-    return destroy_nodes(gone, "its place is for the new machine")
+    return destroy_nodes(gone, "the new machine needs its address")
 
 
 #: In the order in which they apply; most are those of a roll.
@@ -463,7 +463,7 @@ def _of_one_image(situation: Situation) -> Iterator[Finding]:
     if others and not situation.cutting:
         yield Finding(
             "images-mixed",
-            "not all servers run on nodes of one image, in their places",
+            "not all servers run on nodes of one image, at their configured addresses",
             f"of {situation.desired.image.short} and size {situation.desired.size} are not: "
             f"{', '.join(others)}",
             "Finish the rollout first: `onebaton rollout`.",

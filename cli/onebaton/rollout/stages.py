@@ -80,9 +80,9 @@ class Itinerary:
         text = f"meanwhile the zone runs on {plural(len(world.members), 'server')}: {world.quorum}"
         match self.over[-1:]:
             case ("held",):
-                return f"{text}; the stand-by is held and may wait, its copy catches up later"
+                return f"{text}; the stand-by can wait, and its database catches up later"
             case ("prepared" | "provisioned",):
-                return f"{text}; the new nodes wait outside of it"
+                return f"{text}; the new nodes have not joined yet"
             case ("cut",):
                 return f"{text}; resume at once: no other server could take over"
         return text

@@ -172,7 +172,7 @@ def _no_other_change(world: World, pending: PendingChanges) -> Iterator[Finding]
     if unfinished := replace(pending, switchover=None).half_done(world):
         yield Finding(
             "change-unfinished",
-            "another change comes first",
+            "another change is unfinished",
             unfinished,
             "Finish or undo that change.",
         )

@@ -36,7 +36,7 @@ def adopt(
         adopted = adopt_zone(access, out, platform, version, reporter, force=force)
     draft = adopted.draft
     if adopted.module is not None:
-        yield f"wrote {adopted.module}: put your machine into it"
+        yield f"wrote {adopted.module}: define your machine in it"
     yield f"wrote {out}: {draft.title}"
     if adopted.baked:
         yield f"copied {len(adopted.baked)} files to bake into {adopted.directory}: review them"

@@ -62,7 +62,7 @@ def check_clone(context: Context, name: str) -> CloneView:
     with context.derive(clone=name) as copy:
         builder = cloning.make_builder(context, copy, cloning.try_observe(context, required=False))
         builder.prove(remembered(copy.config.local_directory / PRODUCTION_FILE), started=True)
-        proved = "no server or login of production is in it, and it reaches none"
+        proved = "it has no server or login of production, and cannot reach production"
         return replace(cloning.describe(copy, clone, builder), notes=(proved,))
 
 

@@ -37,7 +37,7 @@ def init(path: Path, choices: Choices, pipeline: System | None, *, force: bool) 
             repository = RepositoryConfig.of_draft(choose_repository(choices))
             choices = replace(choices, version=find_newest(repository, choices.version))
         if choices.platform == "module":
-            yield f"wrote {write_module(path.with_name('module'))}; put your machine into it"
+            yield f"wrote {write_module(path.with_name('module'))}; define your machine in it"
         write_config(path, choices, force=force)
         yield f"wrote {path}; fill in your addresses, and run the commands in its first lines"
         if choices.platform == "podman" and not choices.hosts:

@@ -23,7 +23,7 @@ CLONE = "drill"
 
 def run_drill(context: Context) -> str:
     backup, began = choose_backup(context, None), context.clock.monotonic()
-    context.reporter.note(f"restoring the backup {backup.name} into a fenced clone")
+    context.reporter.note(f"restoring the backup {backup.name} into an isolated clone")
     with context.derive(version=backup.version) as zone:
         try:
             _clear(zone)

@@ -40,7 +40,7 @@ def rehearse(
         rehearse_in_clone(context, clone, keep=keep) if in_clone else _migrate(context, keep=keep)
     )
     refusal = RefusedError(
-        f"the rehearsal of OpenNebula {view.version} found what blocks a cut-over",
+        f"the rehearsal of OpenNebula {view.version} found problems that block a cut-over",
         details=view.refusals,
         resolution="Production was not touched. Correct that, then rehearse again.",
         losses=sorted(view.losses.keys() - context.accepted.tables),

@@ -27,7 +27,7 @@ from onebaton.views import RollbackView
 REFRESH_S = 60.0
 NAMED = 5
 _BEFORE = "the rollback checks that before its downtime", "If it fails there, no server is stopped."
-_AFTER = "that shows only when they run", "Run `onebaton verify` after the rollback."
+_AFTER = "this can be checked only once they run", "Run `onebaton verify` after the rollback."
 _unproved = partial(Finding, verdict=Verdict.UNKNOWN)
 #: What ``--check`` cannot prove, because it writes no database and starts nothing.
 _NEVER_PROVED = (
@@ -48,7 +48,7 @@ def find_obstacles(
         return (refusals.FEDERATION,)
     sides, cut_index = find_sides(world, record), record.cut_index or 0
     if not sides.new:
-        return (refusals.unreadable("no new node answers with one"),)
+        return (refusals.unreadable("no new node has a readable database"),)
     for host, facts in old_machines(world, record).items():
         if facts.database is not None and facts.database.last_applied > cut_index:
             return (refusals.has_diverged(host.name, facts.database.last_applied, cut_index),)

@@ -300,7 +300,7 @@ class Rollout:
 
     def report_pause(self) -> ReportView:
         recorder, zone = self._change.recorder, self._context.config.zone.name
-        title = f"zone {zone} on its way to {self._image.version}: {recorder.ending}"
+        title = f"zone {zone}: the rollout to {self._image.version} is paused; the zone is running"
         return self._change.report(title, notes=(*recorder.pause_reason, *self._hosts.notes))
 
     def report_interruption(self) -> ReportView:

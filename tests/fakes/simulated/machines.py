@@ -204,7 +204,7 @@ def to_ship(
     if last < max(anchor, 0):
         return range(0)
     if anchor not in ours.log and anchor != EMPTY_LOG_INDEX:
-        raise RefusedError(f"{name} fell out of the log window")
+        raise RefusedError(f"{name} is too far behind to catch up")
     if anchor != EMPTY_LOG_INDEX and ours.log[anchor][0] != theirs.log[anchor][0]:
         raise RefusedError("the logs are of different histories")
     return range(anchor + 1, last + 1)

@@ -12,7 +12,7 @@ WAITING_AFTER = r"waiting up to \d+ s for the former leader's drivers"
 DELIVERING = "delivering the result of"
 #: Notes, without their subjects.
 SUCCEEDED, DRIVER_FAILED = "handed over: its driver succeeded", "handed over: its driver failed"
-MOVED_ON = "not delivered: it has moved on"
+MOVED_ON = "not delivered: its state has changed since"
 
 
 def list_notes(outcome: Outcome, request: Request) -> list[str]:

@@ -38,7 +38,9 @@ def follow_manual(site: FileSite, vm: int, beginning: str) -> str:
 
 def list_advised(output: str, vm: int) -> list[str]:
     error = " ".join(output.rpartition("error: ")[2].split())
-    remedy = re.search(rf"VM {vm} \(\S+ \w+: undecided(.*?)(: undecided|The zone serves)", error)
+    remedy = re.search(
+        rf"VM {vm} \(\S+ \w+: undecided(.*?)(: undecided|The zone is running)", error
+    )
     assert remedy, output
     return re.findall("`(.*?)`", remedy[1])
 

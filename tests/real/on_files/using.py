@@ -14,7 +14,7 @@ from tests.real.on_files.site import FileSite
 from tests.real.on_files.users import HABITS, held, work
 
 #: The step before the upgrade of the hypervisors.
-STANDING_BY = r"\] start the next release on"
+STANDING_BY = r"\] start the stand-by"
 #: Between two users. It leaves the processors to the front-ends.
 PAUSE_S = 45.0
 _TURNS = itertools.cycle(HABITS)

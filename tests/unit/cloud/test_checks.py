@@ -10,6 +10,7 @@ from onebaton.cloud.checks import (
     passed,
     without_local_files,
 )
+from onebaton.cloud.compare import _count
 from onebaton.cloud.probe import REVERSE_TOTAL, choose_reverse_logins, parse_targets
 from onebaton.model.finding import Finding
 
@@ -91,3 +92,14 @@ def test_every_cluster_has_its_turn_in_reverse_logins():
     chosen = choose_reverse_logins(targets, targets.hypervisors)
     assert len(chosen) == REVERSE_TOTAL
     assert len({targets.hypervisors[name] for name in chosen}) == 13
+
+
+def test_the_remedy_for_a_datastore_fits_every_platform():
+    remedy = make_failure("datastore:1", "z-b1", "it is missing").remedy
+    assert "platform.volumes" in remedy
+    assert "inventory.declared.mounts" in remedy
+
+
+def test_a_summary_counts_the_logins_in_both_directions():
+    items = ("hypervisor:kvm1", "way-back:kvm1", "way-back:kvm2")
+    assert _count({(item, ""): OK for item in items}) == ["1 hypervisor", "ssh from 2 hypervisors"]

@@ -400,7 +400,7 @@ def test_a_roll_that_needs_the_kept_places_is_refused():
     with pytest.raises(RefusedError) as refusal:
         plan_of(lab)
     assert [d.split(":")[0] for d in refusal.value.details] == [
-        "the old generation of a cut-over occupies the places of the new nodes"
+        "the old generation of a cut-over uses the new nodes' addresses"
     ]
     assert "`onebaton finalize`" in refusal.value.details[0]
     for action in plan_finalize(lab.observe(), 3).steps:
@@ -415,7 +415,7 @@ def test_going_back_by_a_rollout_is_refused():
     with pytest.raises(RefusedError) as refusal:
         plan_of(lab)
     found = [d.split(":")[0] for d in refusal.value.details]
-    assert "the wanted image is older than the zone" in found
+    assert "the target image is older than the zone" in found
     assert "the old generation of the last cut-over is still kept" in found
 
 

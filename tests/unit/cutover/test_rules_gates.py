@@ -76,7 +76,7 @@ def test_losses_are_accepted_table_by_table():
 def test_the_stand_by_is_asked_for_and_not_proven():
     found = only_reason(lab_of(method="stand-by", ahead_proven=False, doubts=("vm_pool differs",)))
     assert found.startswith(
-        "a premigrated copy was not proven equal to one migrated whole: vm_pool differs."
+        "a premigrated copy was not proven equal to a fully migrated one: vm_pool differs."
     )
     assert "`--cut plain`" in found
 
@@ -106,7 +106,7 @@ def test_an_image_that_is_older_than_the_zone_is_named_once():
     lab = zone(desired(3, of=image("6.4.0", schema=Schema("6.4.0", "6.4.0"))))
     found = [reason.split(":")[0] for reason in reasons(lab)]
     assert found == [
-        "the wanted image is older than the zone",
+        "the target image is older than the zone",
         "the change of the schema to 6.4.0 was never rehearsed",
     ]
 
@@ -155,7 +155,7 @@ def test_members_of_several_schemas():
 def test_servers_of_the_wanted_image_on_the_old_schema():
     lab = zone(next_release(3), version="7.0.2")
     assert any(
-        reason.startswith("servers of the wanted image run in the zone, on another schema")
+        reason.startswith("servers of the target image run in the zone, on another schema")
         for reason in reasons(lab)
     )
 

@@ -3,10 +3,12 @@
 import tomllib
 from contextlib import nullcontext
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
+from tests.fakes.reporter import ListReporter
 
-from onebaton.errors import UnavailableError
+from onebaton.errors import StepFailedError, UnavailableError
 from onebaton.platform.podman import images as podman_images
 from onebaton.platform.podman.images import Podman
 
@@ -115,3 +117,12 @@ def test_a_podman_that_is_unusable_is_reported_before_anything_is_asked_of_it(
     monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
     with pytest.raises(UnavailableError, match=problem) if problem else nullcontext():
         assert Podman(tmp_path / "state").version
+
+
+def test_a_base_that_cannot_be_pulled_points_to_the_offline_guide(tmp_path: Path):
+    failed = SimpleNamespace(status=1, stdout="", stderr="no route to host")
+    podman = SimpleNamespace(run=lambda *_, **__: failed)
+    build = podman_images.PodmanBuild("example.org/debian:12", podman, tmp_path, ListReporter())
+    with pytest.raises(StepFailedError) as caught:
+        build.prepare()
+    assert "docs/offline.md" in caught.value.resolution

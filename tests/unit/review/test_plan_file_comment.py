@@ -29,7 +29,7 @@ def test_what_a_reviewer_needs():
     text = as_read(text_of(artefact))
     assert text.startswith("<!-- onebaton-plan zone=z -->\n### roll zone z: 6.10.0 → 6.10.5\n")
     for line in (
-        "| What | 11 steps, 3 of 3 servers are not on the wanted image |",
+        "| What | 11 steps, 3 of 3 servers are not on the target image |",
         "| Write downtime | once, about 1.3 s |",
         "| Rows at risk | none |",
         "| Doctor | all is well |",

@@ -202,7 +202,9 @@ def test_old_nodes_are_seen_stopped_and_masked_before_they_are_destroyed(how):
     lab = served()
     for name, value in how.items():
         setattr(lab.named("z-a3"), name, value)
-    assert refused_final(lab)[0].startswith("the old node z-a3 is not seen stopped and masked")
+    assert refused_final(lab)[0].startswith(
+        "the old node z-a3 is not confirmed as stopped and masked"
+    )
     lab.last_cutover = replace(lab.last_cutover, phase=CutoverPhase.FINAL)
     assert refused_final(lab)
 

@@ -34,7 +34,7 @@ def of(size: int = 3, *, leader: int = 0, slot: str | None = "a", first_id: int 
 
 
 def assert_swapped(lab: Lab, servers: list[Server]) -> None:
-    """Every machine is a new one of the wanted image, and the zone lists what it listed."""
+    """Every machine is a new one of the target image, and the zone lists what it listed."""
     assert sorted(lab.servers) == sorted(servers)
     assert len(lab.machines) == len(servers)
     for server in lab.servers:

@@ -49,7 +49,7 @@ class Migrator:
         """
         begin = time.monotonic()
         self.wait_loaded(until=begin + timeout_s)
-        self.lock.rows("UNLOCK TABLES", what="letting onedb run")
+        self.lock.rows("UNLOCK TABLES", what="running onedb")
         if not has_ended(self.run, timeout_s=begin + timeout_s - time.monotonic()):
             raise DeadlineError(
                 f"onedb upgrade on {self.lock.place} timed out after {timeout_s:.0f} s",

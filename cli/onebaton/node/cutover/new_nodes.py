@@ -125,13 +125,13 @@ class NewNodes:
     def fence(self, host: SshTarget, table: str, *, outside: Sequence[str]) -> None:
         """Allow only ssh into and out of the node, and test that with the addresses ``outside``."""
         text = self.script("node/cutover/fence.sh", table=table, outside=" ".join(outside))
-        self.run(host, text, "setting up the fence")
+        self.run(host, text, "isolating the node")
 
     def start_fenced(
         self, host: SshTarget, text: str, *, stdin: bytes | None = None, timeout_s: float
     ) -> str:
         """Run a script that starts ``oned`` and waits for its API; return its output."""
-        what = "starting oned behind a fence"
+        what = "starting oned in isolation"
         limit_s = timeout_s + SHORT_TIMEOUT_S
         done = self.ssh.run(host, text, stdin=stdin, timeout_s=limit_s, what=what, check=False)
         if done.status == 0:

@@ -77,7 +77,7 @@ class SshStandBy:
             text = self.nodes.script(
                 "node/cutover/hold_start.sh", timeout_ms=f"{timeout_s * 1000:.0f}"
             )
-            self.copies.reporter.progress(f"starting oned on {host.name}, behind its fence")
+            self.copies.reporter.progress(f"starting oned on {host.name} in isolation")
             nodes.start_fenced(host, text, timeout_s=timeout_s)
             self._end_warm_up(host)
         self.copies.set_stage(host, PremigrationStage.HELD)
@@ -122,7 +122,7 @@ class SshStandBy:
     def unfence(self, host: SshTarget, *, server: Server) -> None:
         # oned's lock file stays aside, because onedb may be migrating the last batch now.
         text = shell.script("node/cutover/unfence.sh", server=server.known_as)
-        self.nodes.run(host, text, "removing the fence")
+        self.nodes.run(host, text, "ending the isolation")
 
     def release(self, host: SshTarget, *, server: Server) -> None:
         own = self.nodes.own(host)

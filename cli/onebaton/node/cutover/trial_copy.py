@@ -243,7 +243,7 @@ find . -type f -printf '%P\\0' | sort -z | xargs -0 -r sha256sum"""
                 if table.name in held_back
             ]
             if deletions:
-                copy.session.rows(";\n".join(deletions), what="holding rows back")
+                copy.session.rows(";\n".join(deletions), what="setting sample rows aside")
             copy.upgrade()
             copy.make_ready()
         return sum(held_back.values())

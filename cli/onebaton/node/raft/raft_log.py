@@ -160,7 +160,7 @@ def _after_anchor(
     first = max(anchor, FIRST_INDEX)
     if not records or records[0].index != first:
         raise RefusedError(
-            f"{target.place} fell out of the log window: {source.place} no longer holds record "
+            f"{target.place} is too far behind to catch up: {source.place} no longer holds record "
             f"{first}",
             details=[
                 f"{source.place} begins at record {records[0].index}" if records

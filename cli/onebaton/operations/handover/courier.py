@@ -214,7 +214,10 @@ class Courier:
             names = ", ".join(dict.fromkeys(kept.host.name for kept in awaited))
             raise (InterruptedRunError if run.is_stopped() else StillRunningError)(
                 f"the drivers on {names} have not finished: {running}",
-                details=["the zone serves", "these operations end only when onebaton runs again"],
+                details=[
+                    "the zone is running",
+                    "these operations end only when onebaton runs again",
+                ],
                 resolution=f"Leave {names} running; `onebaton status` shows the progress. To "
                 f"deliver the results: {run.resume_command}",
             )

@@ -98,7 +98,7 @@ class Delivery:
             if not is_due and self.spool.stamps is None:
                 self._leave(result, "the list of operations at the leader change is missing")
             elif not is_due:
-                self._drop(result, "it has moved on")
+                self._drop(result, "its state has changed since")
             elif not self._fits(result):
                 self._leave(result, f"the result of {self.kept.release} does not fit this release")
             else:

@@ -135,7 +135,7 @@ def wait_leads_alone(ctx: StepContext, host: SshTarget) -> None:
 def require_stopped_and_masked(host: SshTarget, facts: FrontEndFacts) -> None:
     if facts.oned_active or not facts.oned_masked or facts.holds_vip:
         raise StepFailedError(
-            f"{host.name} is not seen stopped and masked without the virtual IP",
+            f"{host.name} is not confirmed as stopped and masked without the virtual IP",
             resolution=f"Stop and mask opennebula.service on {host.name}, remove the virtual IP, "
             "then run the same command again.",
         )

@@ -72,7 +72,7 @@ class Recover(Step):
         is_seen_down = second is not None and not second.oned_active
         if not is_seen_down and not _is_stalled(ctx, host_of(world, self.server)):
             raise RefusedError(
-                f"{self.server.name} is not seen without a quorum", resolution=REPLAN_REMEDY
+                f"{self.server.name} may still have a quorum", resolution=REPLAN_REMEDY
             )
         return True
 

@@ -111,7 +111,7 @@ class Fence(FollowerStep):
             ctx.platform.apply(desired_nodes(ctx.platform.nodes(), gone={self.node}))
         if self._is_there(ctx):
             raise RefusedError(
-                f"{self.node} is not seen gone: {self.server.name} stays in the zone",
+                f"{self.node} may still exist: {self.server.name} stays in the zone",
                 resolution="Check the machine on the platform, then run the same command again.",
             )
         leader = leader_of(world).server

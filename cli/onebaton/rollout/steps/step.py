@@ -341,12 +341,13 @@ class Stopwatch:
     ctx: StepContext
     parts: list[PartRow] = field(default_factory=list)
 
-    def note(self, what: str, seconds: float, kind: str = "") -> None:
+    def note(self, what: str, seconds: float, kind: str = "", *, is_detail: bool = False) -> None:
         self.parts.append(PartRow(what, round(seconds, 2), kind=kind))
-        self.ctx.reporter.note(f"{what}: {seconds:.1f} s")
+        report = self.ctx.reporter.detail if is_detail else self.ctx.reporter.note
+        report(f"{what}: {seconds:.1f} s")
 
-    def since(self, begin: float, what: str, kind: str = "") -> None:
-        self.note(what, self.ctx.clock.monotonic() - begin, kind)
+    def since(self, begin: float, what: str, kind: str = "", *, is_detail: bool = False) -> None:
+        self.note(what, self.ctx.clock.monotonic() - begin, kind, is_detail=is_detail)
 
 
 # Helpers for world_after
