@@ -17,5 +17,7 @@ Acquire::https::Timeout "30";
 DPkg::Lock::Timeout "60";
 APT
 apt-get update -q
+# The base is cached, and installing a package does not bring the security fixes of its libraries.
+apt-get upgrade -q -y -o Dpkg::Options::=--force-confold
 sed 's/#.*//' "$bake/packages.list" |
     xargs apt-get install -q -y --no-install-recommends
