@@ -37,16 +37,19 @@ until = $(if $(UNTIL),--until $(UNTIL))
 .PHONY: help setup check bake plan rehearse rollout continue rollback finalize status doctor drift \
     verify demo test test-faults test-kvm test-vm-host test-real test-schedules unit lint bench docs release \
     clean needs-python needs-operator needs-bake needs-demo needs-unit needs-lint needs-docs \
-    needs-release
+    needs-release lock test-zones test-nodes test-platforms test-tools
 # Two installations must not run at once.
 .NOTPARALLEL:
 
 help: ## Show this help
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 setup: ## Install everything for development and tests (other targets install what they need)
 	@$(SETUP) tests
 	@$(SETUP) python dev
+
+lock: ## Update requirements.lock to the newest Python packages
+	@$(SETUP) lock
 
 needs-python:
 	@$(SETUP) python
@@ -121,13 +124,22 @@ test-schedules: needs-unit ## Run simulated rollouts with injected faults (SEEDS
 	@$(BIN)/python -m tests.simulation --seeds $(SEEDS)
 	@$(BIN)/python -m tests.simulation --seeds $(SEEDS) --federated
 
-# Whole zones run two at a time: on two cores a third slows all of them down. The other tests with
-# real tools spend half of their time waiting, so three run at once.
+# The files of each suite. One that no list names belongs to NODE_TESTS.
 REAL = tests/contract tests/integration tests/standin
-USUAL = -m "not long" --no-loadscope-reorder --durations 10 --durations-min 20
-# Checks the AWS calls that the other tests recorded, so it runs after them.
+named = $(wildcard $(foreach name,$(1),$(addsuffix /test_$(name).py,$(REAL))))
+MAIN_PATH = tests/e2e/test_main_path.py
+DATABASE_TESTS = $(call named,migrator premigration_tables raft_log* repair row_sync scrub)
+PLATFORM_TESTS = $(call named,platform aws_* bake data_disk kvm layers module released_state s3_* \
+    seed_through_s3 store terraform)
+# Checks the AWS calls that PLATFORM_TESTS have recorded, so it runs after them.
 PERMISSIONS = tests/integration/test_rights.py
-PARTS = .cache/test-parts
+TOOL_TESTS = tests/integration/pipelines $(call named,completion examples hooks_and_webhook release \
+    report_page restic secret_command setup site startup)
+NODE_TESTS = $(REAL) \
+    $(addprefix --ignore=,$(DATABASE_TESTS) $(PLATFORM_TESTS) $(PERMISSIONS) $(TOOL_TESTS))
+
+USUAL = -m "not long" --no-loadscope-reorder --durations 10 --durations-min 20
+PARTS = .cache/test-parts/$@
 # $(call part,NAME,ARGUMENTS): one run of pytest. A failure does not stop the next part.
 part = $(BIN)/pytest $(2) | tee $(PARTS)/$(1) || touch $(PARTS)/failed
 # Prints the failures and the last line of each part, then the totals.
@@ -136,15 +148,30 @@ SUMMARY = /^(FAILED|ERROR) tests/ { print } \
     END { print n["passed"] + 0 " passed, " n["failed"] + n["error"] + n["errors"] " failed" }
 summarize = awk '$(SUMMARY)' $(PARTS)/*; test ! -e $(PARTS)/failed
 
-test: setup lint ## Lint, then run the unit, simulation, contract, integration and end-to-end tests
-	@rm -rf .cache/aws-calls $(PARTS) && mkdir -p $(PARTS)
-	@$(call part,unit,tests/unit tests/simulation -n 2 --no-loadscope-reorder)
-	@$(call part,zones,tests/e2e -n 2 $(USUAL))
-	@$(call part,real,$(REAL) --ignore $(PERMISSIONS) -n 3 $(USUAL))
-	@$(call part,permissions,$(PERMISSIONS))
+# The zone has the machine to itself: its elections depend on timing.
+test: setup lint ## Lint; unit, simulation and database tests; a roll, a cut-over and a rollback
+	@rm -rf $(PARTS) && mkdir -p $(PARTS)
+	@$(call part,unit,tests/simulation $(DATABASE_TESTS) tests/unit -n 2 $(USUAL))
+	@$(call part,zone,$(MAIN_PATH) $(USUAL))
 	@$(summarize)
 
-test-faults: setup ## Inject real faults into two local zones, then run the tests too long for `make test`
+# On two cores, a third zone would slow all of them down.
+test-zones: setup ## Test the other commands on whole zones: adopt, clone, restore, podman hosts
+	@$(BIN)/pytest tests/e2e --ignore=$(MAIN_PATH) -n 2 $(USUAL)
+
+# These spend half of their time waiting, so three run at once.
+test-nodes: setup ## Test the scripts that run on nodes and hypervisors, and the zone's API
+	@$(BIN)/pytest $(NODE_TESTS) -n 3 $(USUAL)
+
+test-platforms: setup ## Test Packer, Terraform and S3 with podman, libvirt and a mock of AWS
+	@rm -rf .cache/aws-calls
+	@$(BIN)/pytest $(PLATFORM_TESTS) -n 3 $(USUAL)
+	@$(BIN)/pytest $(PERMISSIONS)
+
+test-tools: setup ## Test the pipelines, restic, the HTML report, the manual's site and the wheel
+	@$(BIN)/pytest $(TOOL_TESTS) -n 2 $(USUAL)
+
+test-faults: setup ## Inject real faults into two local zones, then run the tests marked `long`
 	@$(SETUP) runners
 	@rm -rf $(PARTS) && mkdir -p $(PARTS)
 	@$(call part,faults,tests/faults -n 2 --durations 0 --durations-min 20)

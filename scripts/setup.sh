@@ -2,6 +2,7 @@
 # Installs the prerequisites of the Makefile's targets. Exits with 69 if it cannot.
 #
 #   setup.sh python [EXTRA]         onebaton in $VENV, with an extra of pyproject.toml
+#   setup.sh lock                   writes the newest versions of all Python packages to $LOCK
 #   setup.sh operator CONFIG [bake] the tools for the configured platform, and for baking its images
 #   setup.sh demo                   the tools for a zone of containers on this machine
 #   setup.sh tests                  the tools for all tests
@@ -12,6 +13,8 @@ cd "$(dirname "$0")/.."
 
 : "${PYTHON:=python3}" "${VENV:=.venv}" "${TOOLS:=.cache/tools}" "${APT_DIRECTORY:=/etc/apt}"
 PATH=$PATH:$(realpath --canonicalize-missing "$TOOLS/bin")
+
+LOCK=requirements.lock
 
 # Packages of Debian 12.
 COMMON=(openssh-client zstd)
@@ -61,7 +64,7 @@ create_venv() {
     "$PYTHON" -m venv "$VENV"
 }
 
-is_installed() { [ "$VENV/.installed-$1" -nt pyproject.toml ]; }
+is_installed() { [[ $VENV/.installed-$1 -nt pyproject.toml && $VENV/.installed-$1 -nt $LOCK ]]; }
 
 install_python() {
     local extra=${1:-}
@@ -72,8 +75,20 @@ install_python() {
     [ -x "$VENV/bin/pip" ] || create_venv
     log "installing onebaton${extra:+[$extra]} into $VENV"
     "$VENV/bin/python" -m pip install --quiet --disable-pip-version-check --use-pep517 \
-        --editable ".${extra:+[$extra]}"
+        --constraint "$LOCK" --editable ".${extra:+[$extra]}"
     touch "$VENV/.installed-base" "$VENV/.installed-${extra:-base}"
+}
+
+write_lock() {
+    VENV=$(mktemp -d)
+    trap 'rm -rf "$VENV"' EXIT
+    create_venv
+    "$VENV/bin/python" -m pip install --quiet --disable-pip-version-check --use-pep517 '.[dev]'
+    {
+        echo '# The versions that the make targets install. `make lock` updates them.'
+        "$VENV/bin/python" -m pip list --format freeze --exclude={onebaton,pip,setuptools}
+    } >"$VENV/lock"
+    cp "$VENV/lock" "$LOCK"
 }
 
 # install_from_conda_forge PACKAGE EXECUTABLE. Needs no root, and uses no other channel.
@@ -178,6 +193,7 @@ destroy_zones() {
 
 case ${1:-} in
     python) install_python "${@:2}" ;;
+    lock) write_lock ;;
     operator) install_for_operator "${@:2}" ;;
     demo)
         install_packages "${DEMO[@]}"
@@ -187,7 +203,7 @@ case ${1:-} in
     runners) install_runners ;;
     clean) destroy_zones ;;
     *)
-        log "usage: setup.sh python [EXTRA] | operator CONFIG [bake] | demo | tests | runners | clean"
+        log "usage: setup.sh python [EXTRA] | lock | operator CONFIG [bake] | demo | tests | runners | clean"
         exit 2
         ;;
 esac

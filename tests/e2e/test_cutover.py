@@ -7,19 +7,16 @@ import json
 import shutil
 import signal
 import time
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
 from xml.etree import ElementTree as ET
 
 import pytest
 from tests.e2e.churn import Churn
+from tests.e2e.clients import Clients, clients, prove
 from tests.e2e.conftest import LATEST, OLD, wait_whole
 from tests.e2e.conftest import NEXT_SCHEMA as NEXT
 from tests.e2e.lab import Lab, Members
 from tests.e2e.running import Outcome, run, running, wait_until
-from tests.e2e.traffic import DOCUMENT_TYPE, SERVICE_TYPE, Traffic
-from tests.e2e.watching import Watch
+from tests.e2e.traffic import DOCUMENT_TYPE
 
 pytestmark = pytest.mark.e2e
 
@@ -49,36 +46,6 @@ def cut(another: Lab) -> Lab:
     return another
 
 
-@dataclass(frozen=True)
-class Clients:
-    """Everybody who uses the zone while it changes, and somebody who looks on."""
-
-    traffic: Traffic
-    churn: Churn
-    watch: Watch
-
-
-@contextmanager
-def clients(lab: Lab) -> Iterator[Clients]:
-    """Writers of every pool; some of them hammer the servers of today wherever they are."""
-    serving = sorted(lab.servers().values())
-    traffic = lab.traffic(
-        document_type=SERVICE_TYPE,
-        vip_writes_hz=15.0,
-        member_writes_hz=3.0,
-        reads_hz=2.0,
-        hammered=serving,
-    )
-    churn = Churn(lab.session, lab.vip, Members(lab).endpoints)
-    with ExitStack() as stack:
-        watch = stack.enter_context(Watch(lab))
-        churn.start()
-        stack.callback(churn.stop)
-        traffic.start()
-        stack.callback(traffic.stop)
-        yield Clients(traffic, churn, watch)
-
-
 def standing(lab: Lab) -> dict[str, object]:
     """Production: nothing at all was written to a zone whose log index is the same."""
     machines = [name for name in lab.containers() if name.startswith(f"{lab.name}-a")]
@@ -88,28 +55,6 @@ def standing(lab: Lab) -> dict[str, object]:
         assert raft is not None
         seen[address] = (raft["STATE"], raft["TERM"], raft["LOG_INDEX"])
     return seen
-
-
-def prove(lab: Lab, used: Clients, generation: str, version: str) -> None:
-    """Nothing acknowledged is lost, and the other generation is kept, stopped and masked."""
-    wait_whole(lab, generation)
-    found = lab.problems(used.traffic, generation=generation, version=version, kept="ab")
-    for address in lab.addresses(generation):
-        found += used.churn.wrong(lab.endpoint(address))
-    assert found == []
-    assert used.watch.looks > 50
-    assert used.watch.holders == []
-    assert used.watch.leaders_at_a_time() == []
-    other = "ab".replace(generation, "")
-    for address in lab.addresses(other):
-        assert unit(lab, address) == ["inactive", "masked"]
-        assert lab.held_by(address) == []
-
-
-def unit(lab: Lab, address: str) -> list[str]:
-    """Whether a machine's server runs, and whether it may be started."""
-    shown = lab.sh(address, "systemctl show opennebula -p ActiveState -p UnitFileState --value")
-    return shown.split()
 
 
 def held(lab: Lab, address: str) -> dict[str, str]:

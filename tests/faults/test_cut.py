@@ -11,9 +11,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from tests.e2e.clients import unit
 from tests.e2e.conftest import wait_whole
 from tests.e2e.running import Outcome, wait_until
-from tests.e2e.test_cutover import unit
 from tests.faults.cutting import (
     BROKEN,
     FROZEN,

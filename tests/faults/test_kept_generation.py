@@ -8,9 +8,9 @@ import signal
 from collections.abc import Iterator
 
 import pytest
+from tests.e2e.clients import unit
 from tests.e2e.conftest import wait_whole
 from tests.e2e.running import Outcome, run
-from tests.e2e.test_cutover import unit
 from tests.faults.cutting import BROKEN, FROZEN, NEXT, OLD, fails_after, rehearsed_zone, writes
 from tests.faults.faults import (
     changed,

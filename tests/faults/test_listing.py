@@ -3,8 +3,8 @@
 import contextlib
 
 import pytest
+from tests.e2e.clients import unit
 from tests.e2e.running import wait_until
-from tests.e2e.test_cutover import unit
 from tests.faults.faults import api_closed
 from tests.faults.trial import FAILED, Trial, told
 

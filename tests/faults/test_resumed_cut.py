@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from contextlib import ExitStack
 
 import pytest
+from tests.e2e.clients import unit
 from tests.e2e.conftest import wait_whole
 from tests.e2e.lab import LEADER
 from tests.e2e.running import run, wait_until
-from tests.e2e.test_cutover import unit
 from tests.faults.cutting import FROZEN, MIGRATED, fails_after, rehearsed_zone, rollout, writes
 from tests.faults.faults import (
     API_PORT,

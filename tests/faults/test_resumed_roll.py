@@ -4,8 +4,8 @@ import signal
 import time
 
 import pytest
+from tests.e2e.clients import unit
 from tests.e2e.running import run, wait_until
-from tests.e2e.test_cutover import unit
 from tests.faults.faults import change_secret, container_at, ssh_black_holed
 from tests.faults.trial import Trial
 

@@ -1,0 +1,65 @@
+"""Clients that write to every pool while a zone changes, and the proof that nothing is lost."""
+
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+
+from tests.e2e.churn import Churn
+from tests.e2e.conftest import wait_whole
+from tests.e2e.lab import Lab, Members
+from tests.e2e.traffic import SERVICE_TYPE, Traffic
+from tests.e2e.watching import Watch
+
+
+@dataclass(frozen=True)
+class Clients:
+    """Everybody who uses the zone while it changes, and somebody who looks on."""
+
+    traffic: Traffic
+    churn: Churn
+    watch: Watch
+
+
+@contextmanager
+def clients(lab: Lab) -> Iterator[Clients]:
+    """Writers of every pool; some of them hammer the servers of today wherever they are."""
+    serving = sorted(lab.servers().values())
+    traffic = lab.traffic(
+        document_type=SERVICE_TYPE,
+        vip_writes_hz=15.0,
+        member_writes_hz=3.0,
+        reads_hz=2.0,
+        hammered=serving,
+    )
+    churn = Churn(lab.session, lab.vip, Members(lab).endpoints)
+    with ExitStack() as stack:
+        watch = stack.enter_context(Watch(lab))
+        churn.start()
+        stack.callback(churn.stop)
+        traffic.start()
+        stack.callback(traffic.stop)
+        yield Clients(traffic, churn, watch)
+
+
+def prove(
+    lab: Lab, used: Clients, generation: str, version: str, *, keeps_other: bool = True
+) -> None:
+    """Nothing acknowledged is lost, and a generation that is kept is stopped and masked."""
+    wait_whole(lab, generation)
+    other = "ab".replace(generation, "") if keeps_other else ""
+    found = lab.problems(used.traffic, generation=generation, version=version, kept=other)
+    for address in lab.addresses(generation):
+        found += used.churn.wrong(lab.endpoint(address))
+    assert found == []
+    assert used.watch.looks > 50
+    assert used.watch.holders == []
+    assert used.watch.leaders_at_a_time() == []
+    for address in lab.addresses(other) if other else ():
+        assert unit(lab, address) == ["inactive", "masked"]
+        assert lab.held_by(address) == []
+
+
+def unit(lab: Lab, address: str) -> list[str]:
+    """Whether a machine's server runs, and whether it may be started."""
+    shown = lab.sh(address, "systemctl show opennebula -p ActiveState -p UnitFileState --value")
+    return shown.split()

@@ -1,0 +1,52 @@
+"""The one zone of ``make test``: a roll, a cut-over and a rollback, under writes to every pool.
+
+Each test starts from the result of the previous one.
+"""
+
+import json
+from collections.abc import Iterator
+
+import pytest
+from tests.e2e.clients import Clients, clients, prove
+from tests.e2e.conftest import LATEST, NEW, OLD, lab_of, wait_whole
+from tests.e2e.lab import Lab
+from tests.e2e.running import run, wait_until
+
+pytestmark = pytest.mark.e2e
+
+
+@pytest.fixture(scope="module")
+def zone() -> Iterator[Lab]:
+    with lab_of("main-path", "main", "10.201.111", version=NEW, bakes=(OLD, NEW, LATEST)) as lab:
+        lab.onebaton("bootstrap", "--version", OLD)
+        wait_whole(lab)
+        yield lab
+
+
+def run_under_writes(lab: Lab, *words: str) -> tuple[Clients, dict]:
+    """Returns the clients and the report."""
+    with clients(lab) as used:
+        outcome = run(lab.command(*words, "--json"))
+        assert outcome.status == 0, outcome.err
+        wait_until("each operation on each pool", lambda: not used.churn.unused())
+    return used, json.loads(outcome.out)
+
+
+def test_a_roll_loses_no_write(zone: Lab):
+    used, _ = run_under_writes(zone, "rollout")
+    prove(zone, used, "b", NEW, keeps_other=False)
+    assert used.watch.leaders()[-1] == zone.addresses("b")[0]
+
+
+def test_a_cut_over_with_a_stand_by_loses_no_write(zone: Lab):
+    zone.onebaton("rehearse", "--version", LATEST, "--keep")
+    used, report = run_under_writes(zone, "rollout", "--version", LATEST)
+    prove(zone, used, "a", LATEST)
+    assert "hold:main-a1" in [step["step_id"] for step in report["steps"]]
+
+
+def test_a_rollback_keeps_the_writes_since_the_cut(zone: Lab):
+    template = zone.call(zone.vip, "one.template.allocate", 'NAME="after-the-cut"')
+    used, _ = run_under_writes(zone, "rollback", "--yes")
+    prove(zone, used, "b", NEW)
+    assert "after-the-cut" in zone.call(zone.vip, "one.template.info", template)
