@@ -20,6 +20,7 @@ from tests.fakes.simulated.commands import Commands, commands
 from tests.fakes.simulated.cutover import NEXT, assert_served_by_the_new, goal_of
 from tests.fakes.simulated.tool import NEW, OLD, assert_rolled, running_zone
 
+from onebaton import __version__
 from onebaton.cutover.rehearse import key_of, save_rehearsal
 from onebaton.model.node import SshTarget
 from onebaton.views import RehearsalView, TableRow
@@ -295,7 +296,7 @@ def test_another_rehearsal(zone: Commands):
 def test_another_onebaton(zone: Commands, monkeypatch):
     zone.planned()
     monkeypatch.setattr("onebaton.__version__", "99.0.0")
-    zone.refused(*carry_out(zone), naming="onebaton: planned 0.2.0; now 99.0.0")
+    zone.refused(*carry_out(zone), naming=f"onebaton: planned {__version__}; now 99.0.0")
 
 
 def test_an_expired_plan(zone: Commands):
