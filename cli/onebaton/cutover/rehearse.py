@@ -190,7 +190,7 @@ class Rehearsal:
             begin = ctx.clock.monotonic()
             seed = Seed(source.host.name, (spec.name,))
             run_step(seed, ctx, there, retry_command=self.retry_command)
-            self.watch.since(begin, f"copying the database from {source.host.name}", duration.SEED)
+            self.watch.since(begin, f"seeding the node from {source.host.name}", duration.SEED)
         ctx.configure(host, SOLO_ID)
         return source, host
 

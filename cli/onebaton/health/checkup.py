@@ -63,7 +63,7 @@ class Checkup:
     @property
     def carried(self) -> tuple[str, ...]:
         if isinstance(self.changes, Unknown):
-            return (f"the items are unknown, because {self.changes.reason}",)
+            return (f"it is unknown what, because {self.changes.reason}",)
         return tuple(str(change) for change in self.changes if not change.conflict)
 
     @property

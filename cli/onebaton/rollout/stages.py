@@ -82,7 +82,7 @@ class Itinerary:
             case ("held",):
                 return f"{text}; the stand-by can wait, and its database catches up later"
             case ("prepared" | "provisioned",):
-                return f"{text}; the new nodes have not joined yet"
+                return f"{text}; the new nodes wait outside of it"
             case ("cut",):
                 return f"{text}; resume at once: no other server could take over"
         return text

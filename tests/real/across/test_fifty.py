@@ -25,7 +25,7 @@ HANDED_OVER, RECOVERED, LEFT = "handed over", "recovered", "left to the operator
 #: What onebaton's log says of an operation.
 FATES = {
     HANDED_OVER: f"handed over: {_SUBJECT}",
-    "state has changed": f"not delivered: {_SUBJECT}",
+    "moved on": f"not delivered: {_SUBJECT}",
     RECOVERED: f"{_SUBJECT}: (?:completed|repeated|failed), because",
     LEFT: f"{_SUBJECT}: undecided",
 }
