@@ -43,7 +43,7 @@ def rehearse(
         f"the rehearsal of OpenNebula {view.version} found problems that block a cut-over",
         details=view.refusals,
         resolution="Production was not touched. Correct that, then rehearse again.",
-        losses=sorted(view.losses.keys() - context.accepted.tables),
+        losses=[row.name for row in view.tables if row.name in view.losses and not row.accepted],
     )
     suggest_settings(context, refusal)
     return view, refusal if view.refusals else None
