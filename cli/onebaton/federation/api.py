@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from xml.etree import ElementTree
 
+from onebaton.errors import UnavailableError
 from onebaton.model.federation import NO_RECORD, SHARED_TABLES, FederatedRecord, Peer, RowKey
 from onebaton.model.zone import Server
 from onebaton.node.database import object_xml
@@ -111,4 +112,4 @@ class OneFederation:
         return [[value.text or "" for value in row] for row in result.iterfind("RESULT/ROW")]
 
     def _read(self, endpoint: str, method: str, *params: object) -> ElementTree.Element:
-        return parse_answer(self.api.request(endpoint, method, *params), method)
+        return parse_answer(self.api.request(endpoint, method, *params), method, UnavailableError)

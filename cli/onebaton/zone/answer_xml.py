@@ -6,11 +6,13 @@ from collections.abc import Iterator
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
 
-from onebaton.errors import UnavailableError
+from onebaton.errors import OnebatonError, StepFailedError
 
 
-def parse_answer(answer: object, method: str) -> Element:
-    with _explaining(method):
+def parse_answer(
+    answer: object, method: str, failure: type[OnebatonError] = StepFailedError
+) -> Element:
+    with _explaining(method, failure):
         return ElementTree.fromstring(str(answer))  # noqa: S314 - of the operator's own oned
 
 
@@ -18,7 +20,7 @@ def stream_objects(answer: object, method: str, tag: str) -> Iterator[Element]:
     """Each object is valid only until the next: a whole pool would be a large tree."""
     source, depth, level = io.BytesIO(str(answer).encode()), 0, int("pool" in method)
     del answer
-    with _explaining(method):
+    with _explaining(method, StepFailedError):
         for event, element in ElementTree.iterparse(source, ("start", "end")):  # noqa: S314 - as above
             depth += 1 if event == "start" else -1
             if event == "end" and depth == level and element.tag == tag:
@@ -27,11 +29,11 @@ def stream_objects(answer: object, method: str, tag: str) -> Iterator[Element]:
 
 
 @contextlib.contextmanager
-def _explaining(method: str) -> Iterator[None]:
+def _explaining(method: str, failure: type[OnebatonError]) -> Iterator[None]:
     try:
         yield
     except ElementTree.ParseError as error:
-        raise UnavailableError(
+        raise failure(
             f"the answer to one.{method} is not XML: {error}",
             resolution="Read oned.log on the leader of that zone.",
         ) from None

@@ -53,7 +53,8 @@ def make_platform(hosts: list[str], answers: dict, recorded_on: str | None) -> H
     given = {key: getattr(NODE, key) for key in ("address", "image", "image_digest", "generation")}
     values = {"id": "new", "input": {"value": given | {"host": recorded_on}}}
     resources = [Resource('terraform_data.node["lab-a1"]', values)] * (recorded_on is not None)
-    vars(platform)["_terraform"] = SimpleNamespace(resources=lambda: resources)
+    state = SimpleNamespace(resources=resources)
+    vars(platform)["_terraform"] = SimpleNamespace(read_state=lambda: state)
     return platform
 
 
