@@ -28,7 +28,9 @@ each_command = pytest.mark.parametrize(
 
 @pytest.fixture
 def zone(tmp_path, monkeypatch, capsys) -> Commands:
-    return commands(tmp_path, running_zone(desired(3)), monkeypatch, capsys)
+    cluster = running_zone(desired(3))
+    cluster.write_every = 20  # these tests wait for hours
+    return commands(tmp_path, cluster, monkeypatch, capsys)
 
 
 def require_handed_over(cluster) -> None:

@@ -14,6 +14,7 @@ from copy import deepcopy
 from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from functools import lru_cache
+from itertools import takewhile
 
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError, UnavailableError
 from onebaton.localfiles.model import Entry
@@ -105,7 +106,9 @@ class FakeDatabase:
 
     def purge(self, below: int) -> None:
         """Drop old applied records, as LOG_RETENTION does."""
-        self.log = {i: r for i, r in self.log.items() if i >= below or i >= self.applied}
+        kept = min(below, self.applied)
+        for index in [*takewhile(lambda index: index < kept, self.log)]:
+            del self.log[index]
 
     def checksums(self) -> Checksums:
         return {
