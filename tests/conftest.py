@@ -1,5 +1,6 @@
 """Shared test setup. Tests run in several processes; the tests of one zone stay in one."""
 
+import gc
 import os
 import shutil
 from collections.abc import Generator
@@ -54,6 +55,12 @@ class ZoneScheduling(LoadScopeScheduling):
 
 def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.import_plugin("tests.network.plugin")
+
+
+def pytest_collection_finish() -> None:
+    """Simulations create millions of short-lived objects, and few of them are in cycles."""
+    gc.freeze()
+    gc.set_threshold(100_000)
 
 
 @pytest.hookimpl(optionalhook=True)

@@ -210,18 +210,20 @@ def test_converted_databases_can_be_abandoned_until_they_serve(cluster):
 
 
 def test_converted_databases_that_have_served_are_not_abandoned_without_a_dump(cluster):
-    accept_loss(cluster)
     assert let_die(cluster, Tool(cluster, GOAL).rollback, "after decide z-a2")
     leave_alone(cluster, 10)
     written = {*cluster.acknowledged}
+    accept_loss(cluster)
     assert written - cluster.machines["z-b1"].database.tables[TRAFFIC].keys()
     for name in old_names(cluster):
         cluster.kill(name)
+        cluster.machines[name].holds_vip = False
     served, cluster.reversal.failing = read_old(cluster), {"dump"}
     with pytest.raises(RefusedError, match="cannot be dumped"):
         Tool(cluster, GOAL).rollback(discard=True)
     assert read_old(cluster) == served
     cluster.reversal.failing = set()
+    cluster.acknowledged.clear()  # the operator discards them
     Tool(cluster, GOAL).rollback(discard=True)
     dumps = cluster.reversal.dumps["z-a2"].values()
     assert any(written <= dump.tables[TRAFFIC].keys() for dump in dumps)

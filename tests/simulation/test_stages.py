@@ -475,7 +475,7 @@ def test_a_rollout_may_die_at_each_note_between_its_stages(after: bool) -> None:
     for at in itertools.count():
         cluster = trunk.copy()
         staging = hooked()
-        staging.settings = staging.settings.model_copy(update={"soak_s": {"joined": 60.0}})
+        staging.settings = staging.settings.model_copy(update={"soak_s": {"joined": 12.0}})
         staging.store = DyingStore(at, after=after)
         try:
             run(cluster, goal, staging)
