@@ -33,6 +33,8 @@ def run_under_writes(lab: Lab, *words: str) -> tuple[Clients, dict]:
 
 
 def test_a_roll_loses_no_write(zone: Lab):
+    # Beside the clients, creating nodes takes twice as long.
+    zone.onebaton("rollout", "--until", "provisioned")
     used, _ = run_under_writes(zone, "rollout")
     prove(zone, used, "b", NEW, keeps_other=False)
     assert used.watch.leaders()[-1] == zone.addresses("b")[0]
@@ -40,6 +42,7 @@ def test_a_roll_loses_no_write(zone: Lab):
 
 def test_a_cut_over_with_a_stand_by_loses_no_write(zone: Lab):
     zone.onebaton("rehearse", "--version", LATEST, "--keep")
+    zone.onebaton("rollout", "--version", LATEST, "--until", "prepared")
     used, report = run_under_writes(zone, "rollout", "--version", LATEST)
     prove(zone, used, "a", LATEST)
     assert "hold:main-a1" in [step["step_id"] for step in report["steps"]]
