@@ -41,7 +41,7 @@ def test_a_roll_loses_no_write(zone: Lab):
 
 
 def test_a_cut_over_with_a_stand_by_loses_no_write(zone: Lab):
-    zone.onebaton("rehearse", "--version", LATEST, "--keep")
+    zone.onebaton("rehearse", "--version", LATEST)
     zone.onebaton("rollout", "--version", LATEST, "--until", "prepared")
     used, report = run_under_writes(zone, "rollout", "--version", LATEST)
     prove(zone, used, "a", LATEST)
