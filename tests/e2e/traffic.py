@@ -147,6 +147,7 @@ class Traffic(Clients):
         self._member_writes_hz = member_writes_hz
         self._reads_hz = reads_hz
         self._hammered = hammered
+        self._listed: tuple[str, ...] = ()
         self.document_type = document_type
         self._number = 0
         #: Acknowledged documents: name by id.
@@ -202,7 +203,9 @@ class Traffic(Clients):
         """One reader for each member that was ever seen, while it is one."""
         known: set[str] = set()
         while not self._stop.wait(0.5):
-            for endpoint in set(self._members()) - known:
+            # Only this thread asks: in a hand-over that blocks, which is no downtime of a member.
+            self._listed = self._members()
+            for endpoint in set(self._listed) - known:
                 known.add(endpoint)
                 self._spawn(self._read_member, endpoint)
 
@@ -212,7 +215,7 @@ class Traffic(Clients):
             lambda: endpoint,
             self._read,
             self.reads[endpoint],
-            lambda: endpoint in self._members(),
+            lambda: endpoint in self._listed,
         )
 
     def _write(self, proxy) -> str | None:
