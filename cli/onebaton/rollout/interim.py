@@ -3,7 +3,7 @@
 No plan can know what users will be doing, whether a check passes, or when an approval comes. So the
 runner gets a list of these steps, and takes them in their order before each planned step and after
 the last. Each does nothing unless it is due. One that took time has the runner observe again, and
-the list begins anew.
+the list restarts.
 """
 
 from abc import ABC, abstractmethod
