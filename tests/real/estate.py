@@ -159,12 +159,6 @@ class CloneEstate(Estate):
         return f"{self.name}-a1"
 
 
-class OneMachineEstate(Estate):
-    """The first front-end is the hypervisor."""
-
-    hypervisor_names = ("fe1",)
-
-
 class ThreeHostEstate(Estate):
     hypervisor_names = ("kvm1", "kvm2", "kvm3")
 

@@ -106,8 +106,6 @@ def build_like_minione(estate: Estate, packages: Packages) -> None:
     start_machines(estate, packages, ("fe1",))
     estate.own_address = estate.hypervisor
     estate.run_script(estate.hypervisor, "configure_like_minione.sh")
-    if not estate.has_fireedge:
-        remove_fireedge(estate, estate.hypervisor)
     _start_single(estate)
 
 

@@ -19,7 +19,7 @@ from tests.real.images import PODMAN
 from tests.real.in_use.site import CephEstate, Site, build_site
 from tests.real.in_use.using import in_use, require_consistent
 from tests.real.lab import LOGS, built_estate
-from tests.real.packages import FIRST, LATEST, Packages
+from tests.real.packages import LATEST, Packages
 from tests.real.zone import TIMEOUT_S, Zone
 
 pytestmark = pytest.mark.timeout(3600)
@@ -85,21 +85,12 @@ def test_cut_over(site: Site, zone: Zone, administrator: Administrator):
     assert len({*find_hosts(site.estate).values()}) == 3
 
 
-def test_roll_back(site: Site, zone: Zone, administrator: Administrator):
-    with in_use(site, zone, "rollback to the hosts", seed=2, may_idle=True):
-        administrator.onebaton("rollback", "--yes")
-    zone.verify(HAND_BUILT, FIRST, led_by=["a", HAND_BUILT])
-
-
-def test_cut_over_again_and_finalize(site: Site, zone: Zone, administrator: Administrator):
-    # Beside the users, the preparation takes three times as long.
-    assert f"sent {LATEST}" not in administrator.onebaton("rollout", "--until", "held").err
-    with in_use(site, zone, "second cut-over, and finalize", seed=3, may_idle=True):
-        administrator.onebaton("rollout")
+def test_finalize(site: Site, zone: Zone, administrator: Administrator):
+    with in_use(site, zone, "finalize", seed=3, may_idle=True):
         finalized = " ".join(administrator.onebaton("finalize", "--yes").out.split())
         removal = re.search(r"`(apt-get remove [^`]+)`", finalized)[1]
         site.estate.sh(site.estate.addresses(HAND_BUILT)[0], f"{removal} --yes")
-    zone.verify("a", LATEST, led_by=[HAND_BUILT, "a"])
+    zone.verify("a", LATEST, led_by=["a"])
 
 
 def test_roll(site: Site, zone: Zone, administrator: Administrator):

@@ -81,7 +81,8 @@ class Zone:
         assert estate.vip_holders() == ([] if estate.own_address else servers)
         self._require_elections(led_by)
         self.require_writes(servers)
-        self.cloud.require_working()
+        if self.cloud is not None:
+            self.cloud.require_working()
 
     def roll_back_to_single(self, administrator: Administrator) -> None:
         """Roll a cut-over of the hand-built front-end back under writes, and check the result."""

@@ -4,8 +4,11 @@ from collections.abc import Iterator
 
 import pytest
 from tests.real.conftest import FIGURES
+from tests.real.day_two.repository import Repository
+from tests.real.in_use.site import IMAGES
 from tests.real.lab import LOGS, open_estate
 from tests.real.on_files.site import FileEstate, FileSite, build_file_site
+from tests.real.on_files.users import SHARED_DATA
 from tests.real.packages import Packages
 from tests.real.zone import Zone
 
@@ -24,3 +27,10 @@ def site(estate: FileEstate) -> FileSite:
 @pytest.fixture(scope="module")
 def zone(estate: FileEstate, pytestconfig: pytest.Config) -> Zone:
     return Zone(estate, None, pytestconfig.stash.setdefault(FIGURES, []))
+
+
+@pytest.fixture(scope="module")
+def repository(administrator, site: FileSite, zone: Zone) -> Repository:
+    if SHARED_DATA not in site.read_ledger().images:
+        site.upload_image(SHARED_DATA, IMAGES, is_persistent=True)
+    return Repository(administrator, site, zone)

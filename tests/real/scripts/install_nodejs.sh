@@ -1,8 +1,8 @@
 #!/bin/sh
-# FireEdge's package with Debian's Node.js and nodejs-doc, which conflicts with the Node.js of 7.4.
+# Debian's Node.js and nodejs-doc, which conflicts with the Node.js of 7.4.
 set -eu
 export DEBIAN_FRONTEND=noninteractive
 version=$(apt-cache madison nodejs-doc | awk 'NR == 1 { print $3 }')
 apt-get install -q -y --no-install-recommends -o Dpkg::Options::=--force-unsafe-io \
-    opennebula-fireedge "nodejs=$version" nodejs-doc </dev/null
+    --allow-downgrades "nodejs=$version" nodejs-doc </dev/null
 apt-mark auto nodejs nodejs-doc
