@@ -113,22 +113,10 @@ def test_each_new_feature_is_refused_by_name(site: Site, zone: Zone, administrat
     administrator.onebaton("rollback", "--check")
 
 
-def test_roll_back_in_use(site: Site, zone: Zone, administrator: Administrator):
-    belongings = Belongings.create(site)
-    with in_use(site, zone, "rollback", seed=4):
-        time.sleep(WORK_S)
-        administrator.onebaton("rollback", "--yes")
-    require_old_serving(zone)
-    belongings.use()
-    require_consistent(site)
-
-
-def test_cut_over_again(site: Site, zone: Zone, administrator: Administrator):
-    cut_over(zone, administrator)
-    require_consistent(site)
-
-
 def test_killed_four_times(site: Site, zone: Zone, administrator: Administrator):
+    belongings = Belongings.create(site)
+    with in_use(site, zone, f"work on {LATEST}", seed=4):
+        time.sleep(WORK_S)
     with zone.under_writes("rollback, killed four times"):
         for line in KILLED_AT:
             with running(argv := zone.estate.command("rollback", "--yes", "--verbose")) as command:
@@ -137,6 +125,7 @@ def test_killed_four_times(site: Site, zone: Zone, administrator: Administrator)
                 administrator.record(argv, command.finish(), status=-signal.SIGKILL)
         administrator.onebaton("rollback", "--yes")
     require_old_serving(zone)
+    belongings.use()
     require_consistent(site)
 
 
@@ -192,6 +181,6 @@ def test_finalize_removes_the_dumps(zone: Zone, administrator: Administrator):
         return [int(zone.estate.sh(address, listing)) for address in zone.estate.running()]
 
     cut_over(zone, administrator)
-    assert count_dumps() == [4] * 2 * zone.estate.size
+    assert count_dumps() == [3] * 2 * zone.estate.size
     administrator.onebaton("finalize", "--yes")
     assert not any(count_dumps())
