@@ -39,6 +39,10 @@ def test_random_sequences_of_commands_lose_nothing():
     }
 
 
+def test_a_disk_that_changes_right_after_a_recovery_replaces_the_old_generations_copy():
+    assert play_sequence(301).keys() >= {"recover", "rollback --discard-writes"}
+
+
 def test_the_sequences_notice_a_missing_guard(monkeypatch):
     monkeypatch.setattr(RemovalGuard, "clear", lambda *_: None)
     with pytest.raises(AssertionError, match="no machine has"):

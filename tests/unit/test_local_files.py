@@ -77,6 +77,12 @@ def test_history_follows_only_the_entry_itself():
     assert list_new_history(has(B, A), has(B)) == list_new_history(has(None, A), has(None)) == [A]
 
 
+@pytest.mark.parametrize("now", [Entry("12", "c"), None], ids=["changed", "resumed"])
+def test_history_follows_an_entry_that_was_used_right_after_its_arrival(now):
+    assert list_new_history(has(B, A), has(now, B)) == [A]
+    assert list_new_history(has(B, A), has(now)) == []
+
+
 def test_a_directory_that_both_machines_have_mounted_is_left_alone():
     tokens = [""]
 

@@ -123,9 +123,13 @@ class Comparison:
 
 
 def list_new_history(source: Directory, target: Directory) -> list[Entry]:
-    """An entry's history is passed on once both have the same version of it, or both lack it."""
+    """An entry's history is passed on once the target has had the entry, or both lack it.
+
+    A user may change the target's copy as soon as it has arrived.
+    """
     return [
         past
         for past in source.history - target.history
-        if source.entries.get(past.name) == target.entries.get(past.name)
+        if (entry := source.entries.get(past.name)) == target.entries.get(past.name)
+        or entry in target.history
     ]
