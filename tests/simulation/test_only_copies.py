@@ -10,6 +10,7 @@ from tests.fakes.simulated.tool import Tool, running_zone
 from tests.simulation.playing_sequences import play_sequence
 
 from onebaton.errors import RefusedError
+from onebaton.localfiles.model import Entry
 from onebaton.localfiles.removal import RemovalGuard
 from onebaton.model.facts import ConfigChange
 from onebaton.node.config.oned_conf import ConfigSyntaxError
@@ -39,8 +40,14 @@ def test_random_sequences_of_commands_lose_nothing():
     }
 
 
-def test_a_disk_that_changes_right_after_a_recovery_replaces_the_old_generations_copy():
-    assert play_sequence(301).keys() >= {"recover", "rollback --discard-writes"}
+def test_a_disk_that_changes_right_after_its_copy_still_replaces_an_outdated_one(zone):
+    cluster = zone.cluster
+    undeploy(cluster, "z-a3", "outdated")
+    undeploy(cluster, "z-a1")
+    cluster.machines["z-a1"].history |= {Entry("12", "outdated")}
+    let_happen(cluster, "after copy_files z-a2", lambda: undeploy(cluster, "z-a2", "newest"))
+    assert zone.run("recover") == 0, zone.err
+    assert read_disks(cluster) == {"z-a2": {"12": "newest"}}
 
 
 def test_the_sequences_notice_a_missing_guard(monkeypatch):
