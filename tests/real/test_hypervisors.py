@@ -119,7 +119,6 @@ def test_one_rollout_upgrades_everything(zone: Zone, administrator: Administrato
     assert (report["alert"], hosts.states()) == ("", [ON] * 3)
     assert hosts.packages() == hosts.drivers() == [LATEST] * 3
     zone.verify("a", LATEST, led_by=[HAND_BUILT, "a"])
-    zone.last_on_old_schema = zone.leaderships[0]
     zone.cloud.terminate_vm(zone.cloud.newest_vm)
     administrator.onebaton("plan")
     administrator.onebaton("hypervisors", "status")

@@ -82,7 +82,6 @@ def test_cut_over(zone: Zone, administrator: Administrator):
         administrator.onebaton("rollout")
     # This starts a new VM from the copied image, and checks that the others have kept running.
     zone.verify("a", LATEST, led_by=[HAND_BUILT, "a"])
-    zone.last_on_old_schema = zone.leaderships[0]
     assert estate.sh(estate.leader(), "systemd-detect-virt").strip() == "qemu"
 
 
