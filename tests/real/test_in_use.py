@@ -3,21 +3,15 @@
 Each test starts from the result of the previous one.
 """
 
-import json
-import re
-import signal
-from collections import Counter
 from collections.abc import Iterator
 
 import pytest
-from tests.e2e.running import running, wait_until
 from tests.real.administrator import REFUSED, Administrator
 from tests.real.conftest import FIGURES
 from tests.real.estate import HAND_BUILT
 from tests.real.hosts import ON, Hosts
-from tests.real.in_use.checker import find_differences
 from tests.real.in_use.interruptions import KINDS, SCALE_DOWN, Interruptions
-from tests.real.in_use.operations import COMPLETED, FAILED
+from tests.real.in_use.recovering import recover_with_gates, require_answered
 from tests.real.in_use.site import CephEstate, Site, build_site
 from tests.real.in_use.using import in_use, require_consistent
 from tests.real.lab import LOGS, built_estate
@@ -26,10 +20,6 @@ from tests.real.zone import Zone
 
 pytestmark = pytest.mark.timeout(3600)
 
-#: They fail with an error if their command had no effect; an image does in any case.
-FAILING = ("attach", "snapshot")
-#: The monitoring may end these first, once their domain is gone.
-MONITORED = ("terminate", "power-off")
 #: Prints the four things that ``change_front_ends.sh`` changes.
 CHANGED = """grep -h '^# edited' /var/lib/one/remotes/hooks/billing.sh /etc/ceph/*.keyring
 grep '^VNC_PORTS=' /var/lib/one/config; cat /var/lib/one/.ssh/id_rsa.pub"""
@@ -78,6 +68,8 @@ def test_adopt(site: Site, administrator: Administrator):
     require_consistent(site)
     administrator.adopt()
     administrator.accept_proposals()
+    # This operator edits the hook on the front-ends, which would conflict with the repository.
+    (site.estate.folder / "opennebula/var/lib/one/remotes/hooks/billing.sh").unlink()
     administrator.onebaton("bake")
 
 
@@ -88,85 +80,6 @@ def test_roll(site: Site, zone: Zone, administrator: Administrator):
         administrator.onebaton("rollout")
     zone.verify("a", FIRST, led_by=[HAND_BUILT, "a"])
     require_changed(site, "a", 6100, key)
-
-
-def test_switch_over(site: Site, zone: Zone, administrator: Administrator):
-    with in_use(site, zone, "switchover", seed=2):
-        administrator.onebaton("switchover")
-    zone.verify("a", FIRST, led_by=["a", "a"])
-
-
-def crash_during_operations(site: Site) -> Interruptions:
-    """systemd starts the leader again, as a follower."""
-    estate, interruptions = site.estate, Interruptions(site)
-    with interruptions.held():
-        former = estate.leader()
-        estate.sh(former, "systemctl kill --signal KILL opennebula")
-        wait_until("a failover", lambda: estate.leader() not in (None, former), interval_s=1)
-    wait_until("the former leader", lambda: estate.raft(former), timeout_s=300, interval_s=1)
-    return interruptions
-
-
-def recover_with_gates(site: Site, administrator: Administrator, *, takes_effect: bool):
-    """The gates open only when the recovery waits at them."""
-    interruptions = crash_during_operations(site)
-    with administrator.running("recover", "--json", "--verbose") as command:
-        command.wait_for_line("driver still works on", timeout_s=600)
-        interruptions.release(takes_effect=takes_effect)
-        outcome = command.finish(timeout_s=600)
-    assert outcome.status == 0, outcome.err
-    interruptions.notes = json.loads(outcome.out)["notes"]
-    require_consistent(site, interruptions.list_unanswered)
-    return interruptions
-
-
-def require_answered(site: Site, interruptions: Interruptions, kind: str, *, takes_effect: bool):
-    if kind == "scale":
-        role = site.read_service(site.service)["roles"][0]
-        assert (role["cardinality"], len(role["nodes"])) == (interruptions.cardinality,) * 2
-        subject = f"service {site.service} "
-    else:
-        request = interruptions.requests[kind]
-        fails = request.pool == "image" or (kind in FAILING and not takes_effect)
-        assert request.outcome == (FAILED if fails else COMPLETED)
-        subject = f"{request.subject} "
-    is_reported = any(note.startswith(f"interrupted: {subject}") for note in interruptions.notes)
-    assert is_reported or (takes_effect and kind in MONITORED)
-
-
-@pytest.fixture(scope="module")
-def interrupted_early(site: Site, administrator: Administrator) -> Interruptions:
-    return recover_with_gates(site, administrator, takes_effect=False)
-
-
-@pytest.mark.parametrize("kind", [*KINDS, "scale", SCALE_DOWN])
-def test_interrupted_before_its_effect(site: Site, interrupted_early: Interruptions, kind: str):
-    require_answered(site, interrupted_early, kind, takes_effect=False)
-
-
-def test_a_killed_recovery_after_a_failover(
-    site: Site, interrupted_early: Interruptions, administrator: Administrator
-):
-    interrupted_early.remove_vms()
-    estate, interruptions = site.estate, crash_during_operations(site)
-    interruptions.release(takes_effect=False)
-    rows = json.loads(administrator.run("doctor", "--json").out)["rows"]
-    assert [row["verdict"] for row in rows if row["check"] == "stranded"] == ["warning"]
-    assert find_differences(site)
-
-    for _ in range(3):
-        with running(estate.command("recover")) as command:
-            command.wait_for_line(r"(?s)(, because.*){2}")
-            command.signal(signal.SIGKILL)
-            command.finish()
-    administrator.onebaton("recover")
-    require_consistent(site, interruptions.list_unanswered)
-    log = estate.sh(estate.leader(), "cat /var/log/one/oned.log")
-    # OneFlow makes such calls too, as the service's owner.
-    calls = Counter(re.findall(r"UID:0 \S+ one\.vm\.(recover|detach|backup) invoked , (\d+)", log))
-    assert (len(calls) >= 10, max(calls.values())) == (True, 1), calls
-    assert "nothing to do" in administrator.onebaton("recover").out
-    interruptions.remove_vms()
 
 
 def test_a_file_that_is_added_in_the_hold_stops_the_cut(site: Site, administrator: Administrator):
