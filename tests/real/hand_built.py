@@ -6,10 +6,10 @@ from collections.abc import Iterable, Mapping
 from tests.e2e.conftest import wait_whole
 from tests.e2e.containers import wait_for_boot
 from tests.e2e.podman_hosts import as_podman_host
-from tests.e2e.running import wait_until
 from tests.kvm.hosts import SCRIPTS as KVM_SCRIPTS
 from tests.kvm.hosts import WITH_TAP_DEVICES, disable_hairpin
 from tests.real.estate import FRONT_ENDS, HAND_BUILT, MACHINES, Estate
+from tests.real.failover import wait_for_virtual_ip
 from tests.real.images import (
     FRONT_END,
     HYPERVISOR,
@@ -68,13 +68,7 @@ def start_servers(estate: Estate) -> None:
         if estate.has_fireedge:
             estate.sh(address, START_FIREEDGE)
     wait_whole(estate, HAND_BUILT, timeout_s=300)
-    # A server that led for a moment keeps the address until its hook has announced it for 10 s.
-    wait_until(
-        "one holder of the virtual IP",
-        lambda: estate.vip_holders() == [estate.leader()],
-        timeout_s=120,
-        interval_s=1,
-    )
+    wait_for_virtual_ip(estate)
 
 
 def build_single(estate: Estate, packages: Packages, *options: str) -> None:

@@ -2,8 +2,8 @@
 
 import json
 
-from tests.e2e.running import wait_until
 from tests.real.administrator import Administrator
+from tests.real.failover import crash_leader
 from tests.real.in_use.interruptions import Interruptions
 from tests.real.in_use.operations import COMPLETED, FAILED
 from tests.real.in_use.site import Site
@@ -16,13 +16,9 @@ MONITORED = ("terminate", "power-off")
 
 
 def crash_during_operations(site: Site) -> Interruptions:
-    """systemd starts the leader again, as a follower."""
-    estate, interruptions = site.estate, Interruptions(site)
+    interruptions = Interruptions(site)
     with interruptions.held():
-        former = estate.leader()
-        estate.sh(former, "systemctl kill --signal KILL opennebula")
-        wait_until("a failover", lambda: estate.leader() not in (None, former), interval_s=1)
-    wait_until("the former leader", lambda: estate.raft(former), timeout_s=300, interval_s=1)
+        crash_leader(site.estate)
     return interruptions
 
 

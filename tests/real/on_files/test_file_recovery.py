@@ -10,6 +10,7 @@ from tests.e2e.conftest import wait_whole
 from tests.e2e.running import wait_until
 from tests.real.administrator import COMMAND_TIMEOUT_S, FAILED, Administrator
 from tests.real.estate import HAND_BUILT
+from tests.real.failover import crash_leader
 from tests.real.in_use import operations
 from tests.real.in_use.gates import Gates
 from tests.real.in_use.site import BACKUPS
@@ -61,15 +62,13 @@ def reset_chain(site: FileSite, vm: int) -> operations.Request:
     return operations.Request("backup", "vm", vm, judge)
 
 
-def crash_leader(site: FileSite) -> None:
-    """systemd starts it again, as a follower."""
+def crash_with_logs(site: FileSite) -> None:
     estate, former = site.estate, site.estate.leader()
     # The checker reads the logs of VMs, which follow only a planned leader change.
     logs = estate.sh(former, "ls /var/log/one/[0-9]*.log").split()
     for address in {*site.list_servers()} - {former}:
         estate.copy(former, address, *logs)
-    estate.sh(former, "systemctl kill --signal KILL opennebula")
-    wait_until("another leader", lambda: estate.leader() not in (None, former), interval_s=1)
+    crash_leader(estate)
     wait_whole(estate, HAND_BUILT, timeout_s=300)
 
 
@@ -83,7 +82,7 @@ def test_the_remedies_end_backups_and_a_migration(site: FileSite, administrator:
             stack.callback(gates.release, LIVE)
             full = reset_chain(site, live)
             gates.wait_until_reached(LIVE)
-            crash_leader(site)
+            crash_with_logs(site)
             command = stack.enter_context(administrator.running("recover", "--verbose"))
             command.wait_for_line("driver still works on", timeout_s=600)
             gates.release(LIVE)

@@ -1,0 +1,37 @@
+"""Elections that onebaton has no part in."""
+
+from tests.e2e.running import wait_until
+from tests.real.estate import Estate
+
+TIMEOUT_S = 300.0
+
+
+def wait_for_virtual_ip(estate: Estate) -> None:
+    """Until the leader alone has it, and clients reach it there.
+
+    A server that led for a moment runs its hook too, for 10 s each time. It can be the last one to
+    announce the address, so the leader announces it again, as docs/troubleshooting.md advises.
+    """
+
+    def is_settled() -> bool:
+        hooks = (estate.sh(at, "pgrep -f 'raft/vip[.]sh' || true") for at in estate.running())
+        return not any(hooks) and estate.vip_holders() == [estate.leader()]
+
+    wait_until("one holder of the virtual IP", is_settled, timeout_s=TIMEOUT_S, interval_s=1)
+    estate.sh(estate.leader(), f"arping -c 1 -U -I eth0 {estate.vips[0]}")
+
+
+def wait_for_other_leader(estate: Estate, former: str) -> None:
+    def is_elected() -> bool:
+        return estate.leader() not in (None, former)
+
+    wait_until("another leader", is_elected, timeout_s=TIMEOUT_S, interval_s=1)
+
+
+def crash_leader(estate: Estate) -> None:
+    """systemd starts it again, as a follower."""
+    former = estate.leader()
+    estate.sh(former, "systemctl kill --signal KILL opennebula")
+    wait_for_other_leader(estate, former)
+    wait_until("the former leader", lambda: estate.raft(former), timeout_s=TIMEOUT_S, interval_s=1)
+    wait_for_virtual_ip(estate)
