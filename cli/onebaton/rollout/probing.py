@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from onebaton.model.world import Health, World
-from onebaton.rollout.events import Event, Observed, StepBegun
+from onebaton.rollout.events import Event, Observed, StepBegun, StepEnded
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.retire import Fence, Park, Retire, Swap
 from onebaton.views import GapRow
@@ -30,6 +30,8 @@ class ServerProbe:
                 isinstance(step, HandOver) or step.restarts_zone or step.is_urgent
             )
         match event:
+            case StepEnded():
+                self._probe.expects_downtime = False
             case Observed(world, is_in_step=False):
                 self._follow(world)
             case StepBegun(Retire(server) | Fence(server) | Park(server) | HandOver(server)):

@@ -99,7 +99,7 @@ class Probe:
     timeout_s: float = 2.0
 
     def __post_init__(self) -> None:
-        self.expects_downtime = True
+        self.expects_downtime = False
         self._lock = threading.Lock()
         self._lanes: list[_Lane] = []
         self._threads: list[threading.Thread] = []

@@ -17,10 +17,10 @@ from onebaton.cutover.step import CutOver
 from onebaton.errors import UnavailableError
 from onebaton.model.world import Health, Member, World
 from onebaton.model.zone import RaftState, Server, Zone
-from onebaton.rollout.events import Observed, StepBegun
+from onebaton.rollout.events import Observed, StepBegun, StepEnded
 from onebaton.rollout.probing import ServerProbe
 from onebaton.rollout.steps.join import ResetElectionTimeout
-from onebaton.views import GapRow
+from onebaton.views import GapRow, StepRow
 from onebaton.zone.gaps import Ledger, gap_of
 from onebaton.zone.probe import CHECK_PREFIX, PREFIX, VIP_TARGET, Probe
 
@@ -79,8 +79,9 @@ class Scene:
 
 
 @contextmanager
-def running(**members: str) -> Iterator[Scene]:
+def running(*, at_full_rate=True, **members: str) -> Iterator[Scene]:
     scene = Scene(**members)
+    scene.probe.expects_downtime |= at_full_rate
     scene.start()
     try:
         yield scene
@@ -273,6 +274,18 @@ def test_while_no_downtime_is_expected_one_request_in_five_is_sent_and_no_gap_is
         assert 19 <= reads.requests <= 22
         assert reads.longest_s == pytest.approx(0.1)
         assert found(scene, "n2", "write").longest_s == pytest.approx(0.5)
+
+
+def test_the_checks_before_and_after_a_cut_are_probed_at_the_low_rate():
+    with running(at_full_rate=False) as scene:
+        watch, cut = ServerProbe(scene.probe), CutOver("n3", "stand-by")
+        ended = StepEnded(StepRow(cut.id, str(cut), BEGIN + 10, 10.0, "done", ""))
+        totals = []
+        for until, event in ((10, Observed(world_of())), (20, StepBegun(cut)), (30, ended)):
+            watch.on(event)
+            scene.run(until)
+            totals.append(found(scene, VIP_TARGET, "write").requests)
+        assert totals == pytest.approx([20, 120, 140], abs=3)
 
 
 @pytest.mark.parametrize("begin", [2.05, 2.25, 2.45])
