@@ -70,6 +70,9 @@ def test_adopt(site: Site, administrator: Administrator):
     administrator.accept_proposals()
     # This operator edits the hook on the front-ends, which would conflict with the repository.
     (site.estate.folder / "opennebula/var/lib/one/remotes/hooks/billing.sh").unlink()
+    with administrator.edit() as settings:
+        # Beside Ceph, six servers and the users, oned's drivers would not start within their 10 s.
+        settings["rollout"] = {"probe": {"enabled": False}}
     administrator.onebaton("bake")
 
 
