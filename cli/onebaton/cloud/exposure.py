@@ -7,11 +7,12 @@ from math import ceil
 
 from onebaton import shell
 from onebaton.cloud.checks import make_failure
-from onebaton.cloud.probe import Probe
+from onebaton.cloud.probe import Probe, Services
 from onebaton.concurrency.parallel import in_background, map_limited
 from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
 from onebaton.node.access.reachability import FILTERED, OPEN, REFUSED, is_own_address, knock
+from onebaton.util.lists import grouped
 
 CONNECT_S = 2.0
 CONTROL_MACHINE = "the control machine"
@@ -40,10 +41,23 @@ class Reach:
             evidence = f"it is reachable from {', '.join(names)}, unlike that of {old}"
             yield make_failure(f"exposed:{port}", new.name, evidence)
 
-    def list_blocked(self, old: str, new: SshTarget) -> Iterator[str]:
-        for witness, port, before, now in self._pair(old, new.address):
-            if (before, now) == (OPEN, FILTERED):
-                yield f"{witness} reaches port {port} of {old}, but not that of the new nodes"
+    def list_blocked(self, old: str, new: SshTarget, services: Services) -> Iterator[str]:
+        """``services`` are the new machine's.
+
+        The ports of its oned were compared before that started. A stand-by is suspended now, and
+        drops connections like a filter once its listen queue is full.
+        """
+        of_oned = {port for port, _, unit in services.ports if unit == "opennebula.service"}
+        witnesses = grouped(
+            (port, witness)
+            for witness, port, before, now in self._pair(old, new.address)
+            if (before, now) == (OPEN, FILTERED) and port not in of_oned
+        )
+        for port, names in witnesses.items():
+            yield (
+                f"port {port} of the new nodes is not reachable from {', '.join(names)}, "
+                f"unlike that of {old}"
+            )
 
     def _pair(self, old: str, new: str) -> Iterator[tuple[str, int, str, str]]:
         for witness, states in self.states.items():

@@ -71,7 +71,7 @@ class Surface:
         reach = find_reach(self.probe, self.leader, self.hypervisors, self.servers, places)
         exposed = (one for node in self.nodes for one in reach.list_exposed(old, listening, node))
         failures = [one for one in exposed if not self._is_opened(port_of(one.id))]
-        return failures, [*reach.list_blocked(old, self.nodes[0])]
+        return failures, [*reach.list_blocked(old, self.nodes[0], self.services[self.nodes[0]])]
 
     def _is_opened(self, port: int) -> bool:
         """Whether the operator has opened it since the old nodes were created."""
