@@ -121,6 +121,8 @@ class Sequence:
         self._require_nothing_lost(name)
         if name.startswith("rollback"):
             self._resolve_conflicts()
+        if name.startswith(("rollback", "finalize")):
+            self._unrelated.clear()
         found = {vm: self._leader.images.get(vm) for vm in self.disks}
         insist(found == self.disks, f"after {name}, the leader has {found}, not {self.disks}")
 
