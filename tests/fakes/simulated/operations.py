@@ -256,6 +256,8 @@ class SimulatedOperations:
                     request.has_network |= script.endswith("/post")
                     request.has_volume &= not action.removes_data
                 case Once(words=(_, *_)):
+                    # Without a leader, the command fails.
+                    self.cluster.api.leader_at(leader.server.endpoint)
                     self._start(request)
                 case Call(method, arguments):
                     self._call(request, method, arguments)
