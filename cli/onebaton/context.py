@@ -546,10 +546,17 @@ class Context(contextlib.ExitStack):
             is_vanished_safe=self.config.platform.kind == "podman",
         )
 
+    @cached_property
+    def removal_checks(self) -> list[Callable[[], None]]:
+        """What the running step requires right before a node is destroyed."""
+        return []
+
     def _clear_for_removal(self, nodes: Sequence[Node]) -> None:
         if not self.removal.gives_up_all and self.config.clone is None:
             self.courier.clear_for_removal(nodes)
         self.removal.clear(nodes)
+        for check in self.removal_checks:
+            check()
 
     def find_servers(self) -> tuple[SshTarget | None, Sequence[SshTarget]]:
         """The leader's machine and those of all servers; without a leader, the running nodes."""

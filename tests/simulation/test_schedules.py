@@ -51,6 +51,16 @@ def test_what_only_thousands_of_schedules_found_does_no_harm(seed: int) -> None:
     assert play(drawn(seed)).end == "rolled"
 
 
+def test_a_swap_keeps_its_node_if_another_is_lost_while_the_drivers_finish() -> None:
+    outcome = play(drawn(7973))
+    assert any("other servers to hold record" in refusal for refusal in outcome.refusals)
+    assert outcome.end == "rolled"
+
+
+def test_an_operation_is_repeated_later_if_its_retry_finds_no_leader() -> None:
+    assert play(drawn(6746)).end == "rolled"
+
+
 def test_a_schedule_can_be_played_again() -> None:
     told: list[list[str]] = [[], []]
     for lines in told:

@@ -342,6 +342,7 @@ def make_step_context(context: Context) -> StepContext:
         databases=context.databases,
         dumps=context.dumps,
         mover=context.mover,
+        removal_checks=context.removal_checks,
         role=context.role,
         cutover_note=context.notes.cutover,
         database=config.database.name,

@@ -240,8 +240,15 @@ class Swap(FollowerStep):
             if any(m.host == host and m.facts is not None for m in world.members):
                 raise
         _wait_held_by_others(ctx, leader_of(world).server, self.server)
-        # If another machine vanished meanwhile, it is replaced later.
-        ctx.platform.apply(desired_nodes(ctx.platform.nodes(), made=[self.node]))
+        # The node's drivers and files can take minutes, in which another server may be lost.
+        ctx.removal_checks.append(
+            lambda: _wait_held_by_others(ctx, leader_of(world).server, self.server)
+        )
+        try:
+            # If another machine vanished meanwhile, it is replaced later.
+            ctx.platform.apply(desired_nodes(ctx.platform.nodes(), made=[self.node]))
+        finally:
+            ctx.removal_checks.pop()
 
     def verify(self, ctx: StepContext, world: World) -> None:
         for node in ctx.platform.nodes():

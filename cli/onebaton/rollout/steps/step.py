@@ -71,6 +71,7 @@ class StepContext:
     :param vips: the zone's virtual IPs; clients write through the first.
     :param credentials: returns user and password for a new zone.
     :param preferred_timeout_ms: election timeout of the server that is to lead next.
+    :param removal_checks: the platform calls them when it has cleared a node for its destruction.
     :param database: name of the zone's database, for messages.
     :param max_outage_s: a cut-over that takes longer is rolled back, if it still can be.
     :param deadline_factor: multiplies fixed deadlines; ``timeouts`` include it already.
@@ -98,6 +99,7 @@ class StepContext:
     databases: Databases
     dumps: Dumps
     mover: Mover
+    removal_checks: list[Callable[[], None]]
     role: Role
     cutover_note: Note[CutoverRecord]
     database: str = "opennebula"
