@@ -50,13 +50,15 @@ def test_a_host_gets_only_the_layers_that_it_lacks(short_path: Path):
           mkdir $name; echo $name > $name/top
           printf 'FROM localhost/base\\nCOPY top /\\n' > $name/Containerfile
           podman build --quiet --pull-never --tag localhost/$name $name
-          podman save --quiet --output $name.tar localhost/$name
+          podman save --quiet --output $name.tar "$(podman images --quiet localhost/$name)"
         done""",
     )
     sent = []
     for name in ("first", "second"):
-        sent.append(b"".join(Delta.of(short_path / f"{name}.tar", list_layers(host)).read()))
-        run_in(host, "podman load --quiet", sent[-1])
+        delta = Delta.of(short_path / f"{name}.tar", list_layers(host))
+        sent.append(b"".join(delta.read(f"localhost/{name}:latest")))
+        # podman-auto-update.timer prunes at any moment after midnight.
+        run_in(host, "podman load --quiet; podman image prune --force", sent[-1])
     assert len(sent[0]) > BASE_BYTES > 50 * len(sent[1])
     read = "root=$(podman image mount localhost/second); cmp base $root/base; cat $root/top"
     assert run_in(host, read) == "second\n"

@@ -121,7 +121,7 @@ class HostImages:
         with self.ssh.pipe(host, script, stdin=True, timeout_s=timeout_s) as pipe:
             done = 0
             with contextlib.suppress(BrokenPipeError):
-                for chunk in deltas[host].read():
+                for chunk in deltas[host].read(self._name(digest)):
                     pipe.stdin.write(chunk)
                     report(host, done := done + len(chunk))
             try:

@@ -12,22 +12,24 @@ from pathlib import Path
 from typing import Any, Self
 
 _CHUNK_BYTES = 1 << 20
+_MANIFEST = "manifest.json"
 
 
 @dataclass(frozen=True, slots=True)
 class Delta:
-    """``members`` are those of ``archive``, which ``podman save`` has written."""
+    """``members`` are those of ``archive``, which ``podman save`` has written, but its manifest."""
 
     archive: Path
     members: Sequence[tarfile.TarInfo]
+    manifest: dict[str, Any]
 
     @classmethod
     def of(cls, archive: Path, present: Iterable[Sequence[str]]) -> Self:
         """``present`` has the layers' digests of each image on the host, the lowest first."""
         with tarfile.open(archive) as tar:
-            (manifest,) = _read_json(tar, "manifest.json")
+            (manifest,) = _read_json(tar, _MANIFEST)
             digests = _read_json(tar, manifest["Config"])["rootfs"]["diff_ids"]
-            members = tar.getmembers()
+            members = [member for member in tar.getmembers() if member.name != _MANIFEST]
         bases = {(*image[:count],) for image in present for count in range(1, len(image) + 1)}
         shared = sum((*digests[:count],) in bases for count in range(1, len(digests) + 1))
         files = manifest["Layers"]
@@ -35,14 +37,19 @@ class Delta:
             if member.name in files[:shared] and member.name not in files[shared:]:
                 member.size = 0
                 member.pax_headers = {}
-        return cls(archive, members)
+        return cls(archive, members, manifest)
 
     @property
     def size(self) -> int:
         """Without the headers."""
         return sum(member.size for member in self.members)
 
-    def read(self) -> Iterator[bytes]:
+    def read(self, name: str) -> Iterator[bytes]:
+        """The image arrives with this name: podman's daily timer removes one that has none."""
+        manifest = json.dumps([self.manifest | {"RepoTags": [name]}]).encode()
+        header = tarfile.TarInfo(_MANIFEST)
+        header.size = len(manifest)
+        yield header.tobuf() + manifest + bytes(-header.size % tarfile.BLOCKSIZE)
         with self.archive.open("rb") as file:
             for member in self.members:
                 yield member.tobuf()
