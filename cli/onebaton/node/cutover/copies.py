@@ -68,7 +68,6 @@ class SshCopies:
         with self._copy(host, timeout_s) as copy:
             copy.duplicate()
             run = copy.upgrade()
-            copy.verify_empty_batch()
         if others:
             ssh, script = self.nodes.ssh, dump_script(self._names.migrated, "gzip")
             dump = ssh.pipe(host, script, stdin=False, timeout_s=timeout_s)
@@ -79,6 +78,8 @@ class SshCopies:
 
         def finish(one: SshTarget) -> None:
             with self._copy(one, timeout_s) as copy:
+                # On every node: a migrator also writes files, and a quiet zone has no other batch.
+                copy.verify_empty_batch()
                 copy.make_ready()
             self.set_stage(one, PremigrationStage.MIGRATED)
 
