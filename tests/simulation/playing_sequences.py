@@ -1,8 +1,7 @@
 """Random sequences of the commands that change a zone, among users' disks and an operator's edits.
 
 At every change that a command makes, each disk and each edit must exist on some machine. After each
-command, the leader must have the newest version of every disk, or the conflict that the manual
-describes under "Two versions of one disk".
+command, the leader must have the newest version of every disk.
 """
 
 import itertools
@@ -20,8 +19,6 @@ from tests.fakes.simulated.stages import Staging
 from tests.fakes.simulated.tool import Tool
 
 from onebaton.errors import StepFailedError
-from onebaton.localfiles.model import Entry
-from onebaton.localfiles.rules import name_conflict
 from onebaton.model.cutover import CutoverState
 from onebaton.model.facts import ConfigChange
 
@@ -39,9 +36,6 @@ class Sequence:
         self.disks: dict[str, str] = {}
         self.edits: set[ConfigChange] = set()
         self.done = Counter[str]()
-        #: VMs that were undeployed on a new leader, before it had their history for certain.
-        self._unrelated: set[str] = set()
-        self._settled_leader = self._leader
         self._serial = itertools.count(1)
 
     def play(self) -> Counter[str]:
@@ -67,8 +61,6 @@ class Sequence:
         # Its disk may not have arrived yet.
         if leader is None or (vm in self.disks and leader.images.get(vm) != self.disks[vm]):
             return
-        if leader is not self._settled_leader and vm not in self.disks:
-            self._unrelated.add(vm)
         if vm in self.disks and self.random.random() < 0.4:
             del self.disks[vm], leader.images[vm]
         else:
@@ -117,21 +109,9 @@ class Sequence:
         self.cluster.at_point = nobody_looks
         self.cluster.clock.sleep(2.0)
         self.done[name] += 1
-        self._settled_leader = self._leader
         self._require_nothing_lost(name)
-        if name.startswith("rollback"):
-            self._resolve_conflicts()
-        if name.startswith(("rollback", "finalize")):
-            self._unrelated.clear()
         found = {vm: self._leader.images.get(vm) for vm in self.disks}
         insist(found == self.disks, f"after {name}, the leader has {found}, not {self.disks}")
-
-    def _resolve_conflicts(self) -> None:
-        """As the operator does after the warning."""
-        images = self._leader.images
-        for vm in self._unrelated & self.disks.keys():
-            if (kept := name_conflict(Entry(vm, self.disks[vm]))) in images:
-                images[vm] = images.pop(kept)
 
     def _resume(self, command: Callable[[Tool], object], until: str | None) -> None:
         try:

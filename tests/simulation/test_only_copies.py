@@ -12,6 +12,7 @@ from tests.simulation.playing_sequences import play_sequence
 from onebaton.errors import RefusedError
 from onebaton.localfiles.model import Entry
 from onebaton.localfiles.removal import RemovalGuard
+from onebaton.localfiles.rules import name_conflict
 from onebaton.model.facts import ConfigChange
 from onebaton.node.config.oned_conf import ConfigSyntaxError
 from onebaton.rollout.steps.files import FileHandOver
@@ -48,6 +49,16 @@ def test_a_disk_that_changes_right_after_its_copy_still_replaces_an_outdated_one
     let_happen(cluster, "after copy_files z-a2", lambda: undeploy(cluster, "z-a2", "newest"))
     assert zone.run("recover") == 0, zone.err
     assert read_disks(cluster) == {"z-a2": {"12": "newest"}}
+
+
+def test_an_outdated_disk_that_was_set_aside_stays_out_of_use_on_the_next_leader(zone):
+    kept = {name_conflict(Entry("12", "outdated")): "outdated"}
+    undeploy(zone.cluster, "z-a2", "outdated")
+    undeploy(zone.cluster, "z-a1", "newest")
+    zone.cluster.machines["z-a1"].images |= kept
+    assert zone.run("recover") == 0, zone.err
+    assert read_disks(zone.cluster)["z-a2"] == {"12": "newest", **kept}
+    assert "z-a2 had another version of VM 12 (web12) than z-a1" in zone.err
 
 
 def test_the_sequences_notice_a_missing_guard(monkeypatch):

@@ -53,6 +53,15 @@ def test_only_a_version_that_the_other_has_seen_is_replaced(leader, other, sent,
     assert decide(compare(leader, other)) == (sent, fetched, deleted)
 
 
+def test_a_version_that_a_former_leader_has_set_aside_does_not_come_back_into_use():
+    former = has(B, Entry(name_conflict(A), "a"))
+    assert decide(compare(has(A), former, NEEDED))[1] == [Transfer(B, "12", "a", name_conflict(A))]
+    # A driver may be reading it.
+    assert decide(compare(has(A), former, UNUSED))[1] == [Transfer(B, name_conflict(B))]
+    # The operator has exchanged them.
+    assert decide(compare(has(A, B), former, NEEDED))[1] == []
+
+
 def test_what_the_database_needs_never_counts_as_deleted():
     found = compare(has(None, A), has(A), NEEDED)
     assert decide(found) == ([], [Transfer(A, name_conflict(A))], [])

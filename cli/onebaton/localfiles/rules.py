@@ -1,7 +1,8 @@
 """Decides what to copy between two machines' versions of one directory. No I/O.
 
 One rule prevents every loss: a version is replaced or removed only if the history of the other
-machine has it. Where neither machine has seen the other's version, both are kept.
+machine has it. Where neither machine has seen the other's version, both are kept. The leader's
+stays in use, unless a former leader has already set it aside.
 """
 
 from collections.abc import Iterator
@@ -14,6 +15,10 @@ from onebaton.localfiles.model import Directory, Entry, Listing, Transfer, Usage
 def name_conflict(entry: Entry) -> str:
     """The name under which a version is kept beside another one."""
     return f"{entry.name}.conflict-{sha256(entry.version.encode()).hexdigest()[:8]}"
+
+
+def _has_set_aside(directory: Directory, entry: Entry) -> bool:
+    return Entry(name_conflict(entry), entry.version) in directory.history
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +69,8 @@ class Comparison:
                 yield Transfer(entry, name)
             elif ours in self.at_other.history:
                 yield Transfer(entry, name, ours.version)
+            elif self.is_needed(name) and _has_set_aside(self.at_other, ours):
+                yield Transfer(entry, name, ours.version, keep_as=name_conflict(ours))
             else:
                 yield Transfer(entry, name_conflict(entry))
 
@@ -108,8 +115,8 @@ class Comparison:
 
     def _is_kept(self, entry: Entry) -> bool:
         """Whether the leader has this version or a later one, or users have deleted it."""
-        leader, conflict = self.at_leader, Entry(name_conflict(entry), entry.version)
-        if leader.entries.get(entry.name) == entry or conflict in leader.history:
+        leader = self.at_leader
+        if leader.entries.get(entry.name) == entry or _has_set_aside(leader, entry):
             return True
         is_missing = entry.name not in leader.entries and self._is_required(entry.name)
         return entry in leader.history and not is_missing

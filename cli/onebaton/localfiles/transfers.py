@@ -82,20 +82,21 @@ class Link:
                 self.disks.add_history(target, found.path, history)
             if transfers:
                 self.disks.transfer(source, target, found.path, transfers, timeout_s=timeout_s)
-                self._warn_of_conflicts(found.path, transfers, target)
+                self._warn_of_conflicts(found.path, transfers, source, target)
         return [*self.pending]
 
     def describe(self, paths: Iterable[str], limit: int | None = NAMED) -> str:
         return name_some([*dict.fromkeys(map(self.usage.describe, paths))], limit)
 
     def _warn_of_conflicts(
-        self, path: str, transfers: Sequence[Transfer], target: SshTarget
+        self, path: str, transfers: Sequence[Transfer], source: SshTarget, target: SshTarget
     ) -> None:
         for one in transfers:
             if one.keep_as or one.name != one.entry.name:
+                unused, used = (target, source) if one.keep_as else (source, target)
                 self.warn(
-                    f"{self.other.name} had another version of "
-                    f"{self.usage.describe(f'{path}/{one.entry.name}')} than {self.leader.name}. "
+                    f"{unused.name} had another version of "
+                    f"{self.usage.describe(f'{path}/{one.entry.name}')} than {used.name}. "
                     f"It is kept as {path}/{one.keep_as or one.name} on {target.name}: check "
                     "which one is current (docs/local-files.md)"
                 )

@@ -1,4 +1,4 @@
-"""Interrupted operations on file storage are left unharmed, and the advised commands end them."""
+"""Recovery from a leader's crash on file storage harms no disk, and the advised commands work."""
 
 import contextlib
 import re
@@ -117,4 +117,27 @@ def test_the_manual_repairs_a_backup_that_was_repeated_without_a_reset(site: Fil
     follow_manual(site, vm, "overlay=")
     site.complete(reset_chain(site, vm))
     work(site, COLD)
+    require_intact(site)
+
+
+def test_an_outdated_disk_on_the_next_leader_is_set_aside(
+    site: FileSite, administrator: Administrator
+):
+    estate = site.estate
+    work(site, "undeploy")
+    former, disk = site.locate_disk(site.read("vm", site.find("vm", "undeploy", -1)))
+    directory, outdated = str(PurePosixPath(disk).parent), site.read_checksum(former, disk)
+    for address in {*site.list_servers()} - {former}:
+        run_as_oneadmin(site, address, f"mkdir -p {directory}")
+        estate.copy(former, address, directory)
+    work(site, "undeploy")
+    assert "another version" in administrator.onebaton("recover").err
+
+    crash_with_logs(site)
+    leader = estate.leader()
+    assert site.read_checksum(leader, disk) == outdated
+    assert "another version" in administrator.onebaton("recover").err
+    (kept,) = estate.sh(leader, f"ls {directory}.conflict-*/disk.0").split()
+    assert site.read_checksum(leader, kept) == outdated
+    work(site, "undeploy")
     require_intact(site)
