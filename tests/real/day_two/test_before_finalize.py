@@ -15,17 +15,23 @@ from tests.real.on_files.checker import require_intact
 from tests.real.on_files.using import working
 from tests.real.packages import FIRST
 
-pytestmark = pytest.mark.timeout(2400)
+pytestmark = [pytest.mark.timeout(2400), pytest.mark.usefixtures("on_nodes")]
 
 
-@pytest.fixture(scope="module", autouse=True)
-def _on_a_newer_image(repository: Repository, administrator: Administrator, on_nodes):
-    """A kept lab may have done that."""
-    record = json.loads((administrator.estate.folder / "state/cutover.json").read_text())
-    nodes = json.loads((administrator.estate.folder / "state/definitions.json").read_text())
-    if record["prior"]["image_digest"] == nodes["note"][-1]["image_digest"]:
-        administrator.onebaton("bake", "--force")
-        repository.roll_out("a roll before finalize")
+def link_volumes_on_old_servers(administrator: Administrator) -> None:
+    """In a kept lab, another file may have put a datastore on a new volume since the cut."""
+    estate = administrator.estate
+    with administrator.edit() as settings:
+        sources = dict(volume.split(":")[::-1] for volume in settings["platform"]["volumes"])
+        links = settings["inventory"]["declared"]["links"]
+    for link in (link for link in links if link["target"] in sources):
+        for address in estate.addresses(HAND_BUILT):
+            estate.sh(address, f"ln -sfT {sources[link['target']]} {link['path']}")
+
+
+def test_roll_to_a_newer_image(repository: Repository, administrator: Administrator):
+    administrator.onebaton("bake", "--force")
+    repository.roll_out("a roll before finalize")
 
 
 def test_the_control_machine_is_lost(administrator: Administrator):
@@ -45,6 +51,7 @@ def test_replace(repository: Repository, administrator: Administrator):
 
 def test_roll_back(repository: Repository, administrator: Administrator):
     zone, generation = repository.zone, repository.generation
+    link_volumes_on_old_servers(administrator)
     with zone.under_writes("rollback", vip_hz=WRITES_HZ), working(repository.site, absent=ABSENT):
         administrator.onebaton("rollback", "--yes")
     zone.verify(HAND_BUILT, FIRST, led_by=[generation, HAND_BUILT])
