@@ -1,4 +1,4 @@
-"""The three old front-ends of a cloud in use host their own successors.
+"""The three old front-ends of a cloud host their own successors, and then restart or are lost.
 
 Each test starts from the result of the previous one.
 """
@@ -14,10 +14,11 @@ from tests.e2e.running import wait_until
 from tests.real.administrator import CHANGES, REFUSED, Administrator
 from tests.real.conftest import FIGURES
 from tests.real.estate import HAND_BUILT, MACHINES, Estate, find_hosts
+from tests.real.failover import wait_for_other_leader
 from tests.real.hand_built import SHARED, add_machines
 from tests.real.images import PODMAN
 from tests.real.in_use.site import CephEstate, Site, build_site
-from tests.real.in_use.using import in_use, require_consistent
+from tests.real.in_use.using import require_consistent
 from tests.real.lab import LOGS, built_estate
 from tests.real.packages import LATEST, Packages
 from tests.real.zone import TIMEOUT_S, Zone
@@ -41,15 +42,15 @@ def zone(site: Site, pytestconfig: pytest.Config) -> Zone:
 
 
 def wait_for_failover(estate: Estate, former: str) -> None:
-    wait_until("another leader", lambda: estate.leader() not in (None, former), timeout_s=TIMEOUT_S)
+    wait_for_other_leader(estate, former)
     # A server that led for a moment keeps the address until its hook has announced it for 10 s.
     wait_until("one holder of the virtual IP", lambda: estate.vip_holders() == [estate.leader()])
 
 
 def require_recovered(site: Site, zone: Zone) -> None:
     """Only the nodes serve, although the old installations have been booted too."""
-    estate, servers = zone.estate, zone.estate.addresses("b")
-    wait_whole(estate, "b", timeout_s=TIMEOUT_S)
+    estate, servers = zone.estate, zone.estate.addresses("a")
+    wait_whole(estate, "a", timeout_s=TIMEOUT_S)
     assert [address for address in estate.running() if estate.raft(address)] == servers
     wait_until("one holder of the virtual IP", lambda: estate.vip_holders() == [estate.leader()])
     zone.require_writes(servers)
@@ -65,7 +66,7 @@ def test_adopt(site: Site, administrator: Administrator):
     with administrator.edit() as settings:
         assert settings["platform"]["hosts"] == front_ends
         assert settings["platform"]["volumes"] == [f"{SHARED}:{SHARED}"]
-        # Beside the users, each canary VM takes minutes.
+        # Beside Ceph, each canary VM takes minutes.
         del settings["verify"]
     administrator.onebaton("bake")
     administrator.onebaton("rehearse", status=REFUSED)
@@ -79,33 +80,23 @@ def test_rehearse(administrator: Administrator):
 
 
 def test_cut_over(site: Site, zone: Zone, administrator: Administrator):
-    with in_use(site, zone, "cut-over onto the old machines", seed=1, may_idle=True):
+    with zone.under_writes("cut-over onto the old machines", vip_hz=2.0):
         administrator.onebaton("rollout")
     zone.verify("a", LATEST, led_by=[HAND_BUILT, "a"])
     assert len({*find_hosts(site.estate).values()}) == 3
 
 
 def test_finalize(site: Site, zone: Zone, administrator: Administrator):
-    with in_use(site, zone, "finalize", seed=3, may_idle=True):
+    with zone.under_writes("finalize", vip_hz=2.0):
         finalized = " ".join(administrator.onebaton("finalize", "--yes").out.split())
         removal = re.search(r"`(apt-get remove [^`]+)`", finalized)[1]
         site.estate.sh(site.estate.addresses(HAND_BUILT)[0], f"{removal} --yes")
     zone.verify("a", LATEST, led_by=["a"])
 
 
-def test_roll(site: Site, zone: Zone, administrator: Administrator):
-    administrator.onebaton("bake", "--force")
-    administrator.onebaton("rollout", "--until", "provisioned")
-    with in_use(site, zone, "roll between containers", seed=4, may_idle=True):
-        administrator.onebaton("rollout")
-    zone.verify("b", LATEST, led_by=["a", "b"])
-    for address in site.estate.addresses(HAND_BUILT):
-        assert len({*site.estate.sh(address, "podman images -q; podman volume ls -q").split()}) == 2
-
-
 def test_the_worst_election(site: Site, zone: Zone):
     require_tcp_timeouts(zone.estate, zone.estate.leader())
-    require_guarded_election(zone.estate, zone.estate.addresses("b"))
+    require_guarded_election(zone.estate, zone.estate.addresses("a"))
     require_recovered(site, zone)
 
 

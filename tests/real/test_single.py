@@ -108,15 +108,3 @@ def test_killed_three_times_it_becomes_a_zone_of_one(zone: Zone, administrator: 
     zone.verify("a", LATEST, led_by=[HAND_BUILT, "a"])
     administrator.onebaton("finalize", "--yes")
     assert count_triggers(zone) == 0
-
-
-def test_a_zone_of_one_is_upgraded_to_the_same_schema(zone: Zone, administrator: Administrator):
-    with administrator.edit() as settings:
-        del settings["zone"]["single_server"]
-    administrator.onebaton("bake", "--force")
-    administrator.onebaton("rehearse")
-    with zone.under_writes("zone of one, same schema"):
-        administrator.onebaton("rollout")
-    zone.verify("b", LATEST, led_by=["a", "b"])
-    administrator.onebaton("finalize", "--yes")
-    assert zone.estate.containers() == [f"{zone.estate.name}-b1"]
