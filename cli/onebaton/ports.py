@@ -456,7 +456,7 @@ class FrontEndConfiguration(Protocol):
         added: Collection[str],
         accepted: Collection[str],
     ) -> Sequence[str]:
-        """Store the nodes' edits that the first keeper lacks on all keepers; returns warnings.
+        """Store the nodes' edits on all keepers; returns warnings of those that the first lacks.
 
         :param added: edited paths besides OpenNebula's configuration.
         :raises RefusedError: if they cannot be read or stored, and their loss is not accepted.

@@ -1,5 +1,6 @@
 """Disks, images, logs and edits between two machines, with real ssh, rsync and MariaDB."""
 
+import re
 from dataclasses import replace
 
 import pytest
@@ -213,7 +214,7 @@ def test_an_edit_is_saved_before_it_is_overwritten(two):
     assert two.as_root(two.new, f"grep -r -l 'WHOSE = mine' {SAVED} | wc -l") == "3"
 
 
-def test_only_edits_that_the_leader_lacks_are_saved_from_a_node(two):
+def test_a_nodes_edits_are_saved_with_a_warning_if_the_leader_lacks_them(two):
     def save(keepers, accepted=()):
         save_edits = two.lab.frontends.configuration.save_edits
         return save_edits([two.new], keepers, added=["/etc/job"], accepted=accepted)
@@ -222,7 +223,11 @@ def test_only_edits_that_the_leader_lacks_are_saved_from_a_node(two):
     for host in (two.old, two.new):
         two.as_root(host, f"sed -i /^BY_HAND/d {CONF}; echo 'BOTH = 1' | tee -a {CONF} /etc/job")
     two.as_root(two.new, f"cp {CONF} {CONF}.onebaton-rehearsal")
-    assert save([two.old]) == []
+    assert save([two.old]) == save([two.old]) == []
+    (copy,) = two.as_root(two.old, f"grep -r -l ^BOTH {SAVED}").split()
+    assert re.fullmatch(rf"{SAVED}/passed-on-\w+{CONF}", copy)
+    two.as_root(two.new, f"install -D {CONF} {copy}")
+    assert save([], accepted=["/etc"]) == []
     two.as_root(
         two.new, f"mkdir -p {SAVED}/a; echo 'HERE = 1' | tee -a {CONF} /etc/job {SAVED}/a/b"
     )

@@ -80,7 +80,7 @@ class Sequence:
         machines = self.cluster.machines.values()
         lost = {*self.disks.values()}.difference(*(m.images.values() for m in machines))
         insist(not lost, f"{when}: no machine has {lost}")
-        lost = self.edits.difference(*({*m.changes, *m.saved} for m in machines))
+        lost = self.edits.difference(*({*m.changes, *m.saved, *m.passed_on} for m in machines))
         insist(not lost, f"{when}: no machine has {lost}")
 
     def _run(self, name: str, command: Callable[[Tool], object], until: str | None = None) -> None:

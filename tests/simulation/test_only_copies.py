@@ -41,6 +41,10 @@ def test_random_sequences_of_commands_lose_nothing():
     }
 
 
+def test_an_edit_outlasts_its_node_and_those_that_inherited_it():
+    assert play_sequence(1135).keys() >= {"replace", "rollback", "abort"}
+
+
 def test_a_disk_that_changes_right_after_its_copy_still_replaces_an_outdated_one(zone):
     cluster = zone.cluster
     undeploy(cluster, "z-a3", "outdated")

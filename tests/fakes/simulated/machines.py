@@ -156,6 +156,7 @@ class FakeMachine:
     :param history: and ``spares``, as in ``localfiles.model.Directory``.
     :param edits: changes by hand on this machine, which ``changes`` has too.
     :param saved: edits of other machines that are stored here, without effect.
+    :param passed_on: those that are stored here although the leader had them.
     """
 
     reachable: bool = True
@@ -195,6 +196,7 @@ class FakeMachine:
     spares: dict[str, str] = field(default_factory=dict)
     edits: tuple[ConfigChange, ...] = ()
     saved: frozenset[ConfigChange] = frozenset()
+    passed_on: frozenset[ConfigChange] = frozenset()
     bound_objects: tuple[str, ...] = ()
 
 
@@ -412,6 +414,7 @@ class FakeFrontEnds:
                 raise RefusedError(f"no other server can store the edits of {node.name}")
             for keeper in reached:
                 keeper.saved |= unique | machine.saved
+                keeper.passed_on |= {*machine.edits} - unique | machine.passed_on
             messages += [f"{node.name} had the edit {edit}" for edit in unique]
         return messages
 

@@ -13,7 +13,7 @@ from tests.real.estate import HAND_BUILT
 from tests.real.images import PODMAN
 from tests.real.on_files.checker import require_intact
 from tests.real.on_files.using import working
-from tests.real.packages import FIRST
+from tests.real.packages import FIRST, LATEST
 
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.usefixtures("on_nodes")]
 
@@ -30,6 +30,7 @@ def link_volumes_on_old_servers(administrator: Administrator) -> None:
 
 
 def test_roll_to_a_newer_image(repository: Repository, administrator: Administrator):
+    repository.site.edit_oned_conf()
     administrator.onebaton("bake", "--force")
     repository.roll_out("a roll before finalize")
 
@@ -55,4 +56,10 @@ def test_roll_back(repository: Repository, administrator: Administrator):
     with zone.under_writes("rollback", vip_hz=WRITES_HZ), working(repository.site, absent=ABSENT):
         administrator.onebaton("rollback", "--yes")
     zone.verify(HAND_BUILT, FIRST, led_by=[generation, HAND_BUILT])
+
+
+def test_abort_keeps_the_inherited_edit(repository: Repository, administrator: Administrator):
+    repository.site.leave_edits(LATEST)
+    administrator.onebaton("abort", "--yes")
+    assert administrator.estate.containers() == []
     require_intact(repository.site)

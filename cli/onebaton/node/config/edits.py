@@ -24,6 +24,8 @@ from onebaton.util.lists import name_some
 
 #: On a server: a directory for each set of saved files.
 SAVED = "var/lib/onebaton/edits"
+#: The name of the sets that were in effect on the leader when their node was destroyed.
+PASSED_ON = "passed-on"
 NAMED = 10
 
 
@@ -69,14 +71,14 @@ class NodeEdits(NodeAdapter):
     ) -> Sequence[str]:
         find = partial(self._find_unique, leader=keepers[:1], added=added, accepted=accepted)
         messages = []
-        for node, (edits, earlier) in on_all(nodes, find).items():
-            if not edits and not earlier:
+        for node, (edits, saved) in on_all(nodes, find).items():
+            if not edits and not saved:
                 continue
-            directory, files = _place(node, edits)
-            answers = on_each(keepers, partial(self._write, {**earlier, **files}))
+            directory, files = _place(node.name, edits)
+            answers = on_each(keepers, partial(self._write, {**saved, **files}))
             errors = [a.message for a in answers.values() if isinstance(a, OnebatonError)]
             if len(errors) == len(keepers):
-                paths = [f"/{name}" for name in (*edits, *earlier)]
+                paths = [f"/{name}" for name in (*edits, *saved)]
                 raise RefusedError(
                     f"{node.name} is not destroyed: no other server can store its edits of "
                     f"{name_some(paths, NAMED)}",
@@ -94,7 +96,7 @@ class NodeEdits(NodeAdapter):
 
     def save_overwritten(self, host: SshTarget, edits: Files) -> None:
         if edits:
-            directory, files = _place(host, edits)
+            directory, files = _place(host.name, edits)
             self._write(files, host)
             self.reporter.warn(
                 f"edits on {host.name} are replaced, in {_name(edits)}. The edited files are saved "
@@ -113,7 +115,7 @@ class NodeEdits(NodeAdapter):
         added: Collection[str],
         accepted: Collection[str],
     ) -> tuple[Files, Files]:
-        """Its edits that the leader lacks, and the files that were saved on it earlier."""
+        """Its edits that the leader lacks, and the files that are saved without a warning."""
         wanted = [path[1:] for path in added if not is_accepted(path, accepted)]
         try:
             archive = self.read_changes(node)
@@ -142,13 +144,18 @@ class NodeEdits(NodeAdapter):
             if not inherited.is_inherited(record, name, file)
             if not has_edits_of(name, originals.get(name), file, None)
         }
-        earlier = {name: own.pop(name) for name in [*own] if name.startswith(f"{SAVED}/")}
-        theirs = self.read_named(leader, own)
-        return {
-            name: file
-            for name, file in own.items()
-            if not has_edits_of(name, originals.get(name), file, theirs.get(name))
-        }, earlier
+        saved = {name: own.pop(name) for name in [*own] if name.startswith(f"{SAVED}/")}
+        if not leader:
+            # A restore replaces all servers, and takes their configuration from its backup.
+            return own, {n: f for n, f in saved.items() if not n.startswith(f"{SAVED}/{PASSED_ON}")}
+        theirs, unique = self.read_named(leader, own), {}
+        for name, file in own.items():
+            if not has_edits_of(name, originals.get(name), file, theirs.get(name)):
+                unique[name] = file
+            elif name in edited.present:
+                # The leader may only have inherited it, and no node saves what it has inherited.
+                saved |= _place(PASSED_ON, {name: file})[1]
+        return unique, saved
 
     def _write(self, files: Files, host: SshTarget) -> None:
         script = shell.script("node/config/save_edits.sh", directory=f"/{SAVED}")
@@ -156,10 +163,10 @@ class NodeEdits(NodeAdapter):
         self.ssh.run(host, script, stdin=pack_files(files), timeout_s=TIMEOUT_S, what=what)
 
 
-def _place(origin: SshTarget, edits: Files) -> tuple[str, Files]:
+def _place(origin: str, edits: Files) -> tuple[str, Files]:
     """The same files get the same directory, so a repeated run adds none."""
     digest = hashlib.sha256(pack_files(dict(sorted(edits.items())))).hexdigest()
-    directory = f"{SAVED}/{origin.name}-{digest[:8]}"
+    directory = f"{SAVED}/{origin}-{digest[:8]}"
     return directory, {f"{directory}/{name}": file for name, file in edits.items()}
 
 
