@@ -119,6 +119,16 @@ def test_a_follower_hides_its_copies_and_gets_them_again_when_it_leads(two):
     assert two.mover.warnings == []
 
 
+@pytest.mark.parametrize(("lcm_state", "is_needed"), [(49, True), (50, True), (3, False)])
+def test_a_vm_whose_resume_has_failed_still_needs_its_files(two, lcm_state, is_needed):
+    database = NodeDatabase(two.lab.ssh, two.new, "opennebula")
+    database.rows(f"UPDATE vm_pool SET state = 3, lcm_state = {lcm_state}", what="resuming")
+    try:
+        assert ("VM 12 (web)" in map(str, two.mover.find_missing(two.new))) is is_needed
+    finally:
+        database.rows(OBJECTS, what="restoring the objects")
+
+
 def test_what_has_changed_since_the_listing_is_not_installed_replaced_or_hidden(two):
     path = f"{STORES}/1"
     listed = two.disks.list_files(two.old).directories[path].entries["abc"]

@@ -65,6 +65,22 @@ def test_an_outdated_disk_that_was_set_aside_stays_out_of_use_on_the_next_leader
     assert "z-a2 had another version of VM 12 (web12) than z-a1" in zone.err
 
 
+@pytest.mark.parametrize("moment", ["before", "after"])
+def test_the_current_disk_is_kept_if_a_user_resumes_the_outdated_one_meanwhile(zone, moment):
+    def resume():
+        cluster.disks.undeployed.clear()
+        del cluster.machines["z-a2"].images["12"]
+
+    cluster = zone.cluster
+    undeploy(cluster, "z-a2", "outdated")
+    undeploy(cluster, "z-a1", "newest")
+    cluster.machines["z-a1"].history |= {Entry("12", "outdated")}
+    let_happen(cluster, f"{moment} copy_files z-a2", resume)
+    assert zone.run("recover") == 0, zone.err
+    assert read_disks(cluster)["z-a2"] == {name_conflict(Entry("12", "newest")): "newest"}
+    assert "another version" in zone.err
+
+
 def test_the_sequences_notice_a_missing_guard(monkeypatch):
     monkeypatch.setattr(RemovalGuard, "clear", lambda *_: None)
     with pytest.raises(AssertionError, match="no machine has"):

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from posixpath import dirname
 
 from onebaton.errors import OnebatonError, StepFailedError
-from onebaton.localfiles.model import Listing, Owner, stem_of
+from onebaton.localfiles.model import Listing, Owner, Transfer, stem_of
 from onebaton.localfiles.ports import Disks
 from onebaton.localfiles.rules import Comparison
 from onebaton.localfiles.transfers import NAMED, Link
@@ -60,13 +60,21 @@ class Mover:
         self, link: Link, is_wanted: Callable[[str], bool] = lambda _path: True
     ) -> list[Comparison]:
         """Give the leader what only the other machine has; returns the comparison that shows it."""
+        at_risk: set[str] = set()
+
+        def choose(one: Comparison) -> list[Transfer]:
+            wanted = [t for t in one.list_to_fetch() if is_wanted(f"{one.path}/{t.entry.name}")]
+            chosen = {t.entry.name: t for t in (*wanted, *one.list_to_preserve(at_risk))}
+            at_risk.update(
+                f"{one.path}/{transfer.name}"
+                for transfer in wanted
+                if one.may_boot_outdated(transfer, is_adopted=not link.leader.identity)
+            )
+            return [*chosen.values()]
+
         for _ in range(MAX_ROUNDS + 1):
             found = link.compare(link.other)
-            work = [
-                (one, [t for t in one.list_to_fetch() if is_wanted(f"{one.path}/{t.entry.name}")])
-                for one in found
-            ]
-            if not link.copy(link.other, work):
+            if not link.copy(link.other, [(one, choose(one)) for one in found]):
                 if link.copied:
                     names = f"{link.other.name} to {link.leader.name}"
                     self.reporter.note(f"copied from {names}: {link.describe(link.copied)}")

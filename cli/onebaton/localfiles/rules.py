@@ -5,7 +5,7 @@ machine has it. Where neither machine has seen the other's version, both are kep
 stays in use, unless a former leader has already set it aside.
 """
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from hashlib import sha256
 
@@ -72,6 +72,24 @@ class Comparison:
             elif self.is_needed(name) and _has_set_aside(self.at_other, ours):
                 yield Transfer(entry, name, ours.version, keep_as=name_conflict(ours))
             else:
+                yield Transfer(entry, name_conflict(entry))
+
+    def may_boot_outdated(self, transfer: Transfer, *, is_adopted: bool) -> bool:
+        """Whether a user can have resumed this VM from an earlier copy on the leader.
+
+        :param is_adopted: the leader did not hide its copies while it was a follower.
+        """
+        name = transfer.name
+        if not name.isdecimal() or name in self.usage.arriving:
+            return False
+        had_copy = is_adopted and any(past.name == name for past in self.at_leader.history)
+        return bool(transfer.replaces) or had_copy
+
+    def list_to_preserve(self, paths: Collection[str]) -> Iterator[Transfer]:
+        """Second copies for those of these VMs that have left: a driver removes the first one."""
+        for name, entry in self.at_other.entries.items():
+            has_left = f"{self.path}/{name}" in paths and not self.is_needed(name)
+            if has_left and not _has_set_aside(self.at_leader, entry):
                 yield Transfer(entry, name_conflict(entry))
 
     def list_deleted(self) -> list[Entry]:

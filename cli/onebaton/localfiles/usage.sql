@@ -4,10 +4,10 @@ SELECT 'datastore', oid, EXTRACTVALUE(body, '/DATASTORE/BASE_PATH'),
 SELECT 'host', name, EXTRACTVALUE(body, '/HOST/VMS/ID') FROM host_pool
   WHERE EXTRACTVALUE(body, '/HOST/VM_MAD') <> 'dummy';
 SELECT 'image', oid, name, EXTRACTVALUE(body, '/IMAGE/SOURCE') FROM image_pool;
--- STOPPED and UNDEPLOYED, and PENDING or HOLD after them.
+-- STOPPED and UNDEPLOYED, and after them PENDING, HOLD, PROLOG_RESUME_FAILURE or PROLOG_UNDEPLOY_FAILURE.
 SELECT 'vm', oid, name, EXTRACTVALUE(body, '/VM/HISTORY_RECORDS/HISTORY/DS_ID'),
   EXTRACTVALUE(body, '/VM/HISTORY_RECORDS/HISTORY/TM_MAD') FROM vm_pool
-  WHERE state IN (4, 9) OR (state IN (1, 2)
+  WHERE state IN (4, 9) OR (state = 3 AND lcm_state IN (49, 50)) OR (state IN (1, 2)
     AND EXTRACTVALUE(body, '/VM/HISTORY_RECORDS/HISTORY/ACTION') IN ('5', '6', '9'));
 -- EPILOG_STOP and EPILOG_UNDEPLOY.
 SELECT 'arriving', oid FROM vm_pool WHERE state = 3 AND lcm_state IN (10, 30);

@@ -1,6 +1,7 @@
 """Recovery from a leader's crash on file storage harms no disk, and the advised commands work."""
 
 import contextlib
+import fcntl
 import re
 import shlex
 from pathlib import Path, PurePosixPath
@@ -23,6 +24,8 @@ pytestmark = pytest.mark.timeout(3600)
 
 MANUAL = Path(__file__).parents[3] / "docs/troubleshooting.md"
 COLD, LIVE, MIGRATING = "snapshot-backup", "cbt-backup", "live-migrate"
+PROLOG_UNDEPLOY_FAILURE = ("3", "50")
+COPY_LOCK = "/run/onebaton-images.lock"
 
 
 def run_as_oneadmin(site: FileSite, address: str, script: str) -> str:
@@ -120,24 +123,77 @@ def test_the_manual_repairs_a_backup_that_was_repeated_without_a_reset(site: Fil
     require_intact(site)
 
 
+def test_a_resume_that_came_before_the_files_can_be_repeated(
+    site: FileSite, administrator: Administrator
+):
+    work(site, "undeploy")
+    crash_with_logs(site)
+    request = operations.resume(site, vm := site.find("vm", "undeploy", -1))
+
+    def has_failed() -> bool:
+        return operations.state_of(site.read("vm", vm)) == PROLOG_UNDEPLOY_FAILURE
+
+    wait_until("the prolog's failure", has_failed, timeout_s=300, interval_s=1)
+    administrator.onebaton("recover")
+    run_as_oneadmin(site, site.estate.leader(), f"onevm recover --retry {vm}")
+    site.complete(request)
+    require_intact(site)
+
+
+def fail_over_to_an_outdated_disk(site: FileSite, administrator: Administrator) -> PurePosixPath:
+    """Returns the directory of the undeployed VM."""
+    work(site, "undeploy")
+    former, disk = site.locate_disk(site.read("vm", site.find("vm", "undeploy", -1)))
+    directory, outdated = PurePosixPath(disk).parent, site.read_checksum(former, disk)
+    for address in {*site.list_servers()} - {former}:
+        run_as_oneadmin(site, address, f"rm -rf {directory}; mkdir -p {directory}")
+        site.estate.copy(former, address, str(directory))
+    work(site, "undeploy")
+    assert "another version" in administrator.onebaton("recover").err
+    crash_with_logs(site)
+    assert site.read_checksum(site.estate.leader(), disk) == outdated
+    return directory
+
+
+def find_set_aside(site: FileSite, directory: PurePosixPath) -> dict[str, str]:
+    """The leader's other versions of a VM's directory, by the checksum of their disk."""
+    leader = site.estate.leader()
+    paths = site.estate.sh(leader, f"ls -d {directory}.conflict-*").split()
+    return {site.read_checksum(leader, f"{path}/disk.0"): path for path in paths}
+
+
 def test_an_outdated_disk_on_the_next_leader_is_set_aside(
     site: FileSite, administrator: Administrator
 ):
-    estate = site.estate
-    work(site, "undeploy")
-    former, disk = site.locate_disk(site.read("vm", site.find("vm", "undeploy", -1)))
-    directory, outdated = str(PurePosixPath(disk).parent), site.read_checksum(former, disk)
-    for address in {*site.list_servers()} - {former}:
-        run_as_oneadmin(site, address, f"mkdir -p {directory}")
-        estate.copy(former, address, directory)
-    work(site, "undeploy")
+    directory = fail_over_to_an_outdated_disk(site, administrator)
+    outdated = site.read_checksum(site.estate.leader(), f"{directory}/disk.0")
     assert "another version" in administrator.onebaton("recover").err
+    assert [*find_set_aside(site, directory)] == [outdated]
+    work(site, "undeploy")
+    require_intact(site)
 
-    crash_with_logs(site)
-    leader = estate.leader()
-    assert site.read_checksum(leader, disk) == outdated
-    assert "another version" in administrator.onebaton("recover").err
-    (kept,) = estate.sh(leader, f"ls {directory}.conflict-*/disk.0").split()
-    assert site.read_checksum(leader, kept) == outdated
+
+def test_the_current_disk_is_kept_if_a_user_resumes_the_outdated_one_during_the_copy(
+    site: FileSite, administrator: Administrator
+):
+    estate, directory = site.estate, fail_over_to_an_outdated_disk(site, administrator)
+    servers, vm = site.list_servers(), int(directory.name)
+
+    def is_copying() -> bool:
+        return any(estate.sh(at, "pgrep -f 'floc[k] -w 150' || true") for at in servers)
+
+    with contextlib.ExitStack() as locks:
+        for lock in (estate.locate(address, COPY_LOCK) for address in servers):
+            fcntl.flock(locks.enter_context(lock.open("w")), fcntl.LOCK_EX)
+        with administrator.running("recover") as command:
+            wait_until("the copy", is_copying, timeout_s=300, interval_s=1)
+            site.complete(operations.resume(site, vm))
+            locks.close()
+            outcome = command.finish(timeout_s=COMMAND_TIMEOUT_S)
+    assert (outcome.status, "another version" in outcome.err) == (0, True), outcome
+
+    site.complete(operations.undeploy(site, vm))
+    current = find_set_aside(site, directory)[checksum_of(site.read_ledger().disks["undeploy"])]
+    run_as_oneadmin(site, estate.leader(), f"rm -r {directory}; mv {current} {directory}")
     work(site, "undeploy")
     require_intact(site)
