@@ -18,17 +18,6 @@ from tests.real.packages import FIRST, LATEST
 pytestmark = [pytest.mark.timeout(2400), pytest.mark.usefixtures("on_nodes")]
 
 
-def link_volumes_on_old_servers(administrator: Administrator) -> None:
-    """In a kept lab, another file may have put a datastore on a new volume since the cut."""
-    estate = administrator.estate
-    with administrator.edit() as settings:
-        sources = dict(volume.split(":")[::-1] for volume in settings["platform"]["volumes"])
-        links = settings["inventory"]["declared"]["links"]
-    for link in (link for link in links if link["target"] in sources):
-        for address in estate.addresses(HAND_BUILT):
-            estate.sh(address, f"ln -sfT {sources[link['target']]} {link['path']}")
-
-
 def test_roll_to_a_newer_image(repository: Repository, administrator: Administrator):
     repository.site.edit_oned_conf()
     administrator.onebaton("bake", "--force")
@@ -52,14 +41,14 @@ def test_replace(repository: Repository, administrator: Administrator):
 
 def test_roll_back(repository: Repository, administrator: Administrator):
     zone, generation = repository.zone, repository.generation
-    link_volumes_on_old_servers(administrator)
     with zone.under_writes("rollback", vip_hz=WRITES_HZ), working(repository.site, absent=ABSENT):
         administrator.onebaton("rollback", "--yes")
     zone.verify(HAND_BUILT, FIRST, led_by=[generation, HAND_BUILT])
+    repository.site.leave_edits(LATEST)
+    require_intact(repository.site)
 
 
 def test_abort_keeps_the_inherited_edit(repository: Repository, administrator: Administrator):
-    repository.site.leave_edits(LATEST)
     administrator.onebaton("abort", "--yes")
     assert administrator.estate.containers() == []
     require_intact(repository.site)

@@ -34,6 +34,9 @@ def test_a_setting_a_hook_and_a_volume(
         settings["platform"]["volumes"].append(VOLUME)
         link = {"path": f"/var/lib/one/datastores/{number}", "target": "/mnt/second"}
         settings["inventory"]["declared"]["links"].append(link)
+    # A rollback needs the datastore on the old servers too.
+    for address in estate.addresses(HAND_BUILT):
+        estate.sh(address, f"ln -sT {SHARED}/second {link['path']}")
     expected = {f"+ platform.volumes: {VOLUME}", f"+ /{ONED}: {SETTING}"}
     assert expected <= {*repository.list_changes()}
     assert VOLUME in administrator.onebaton("drift", "--json", status=CHANGES).out
