@@ -14,6 +14,7 @@ from onebaton.errors import RefusedError, StepFailedError
 from onebaton.localfiles.adapter import SshDisks
 from onebaton.localfiles.model import Entry, Transfer
 from onebaton.localfiles.mover import Mover, owners_note
+from onebaton.node.config.edits import PASSED_ON_PATTERN
 from onebaton.node.database.mariadb import NodeDatabase
 from onebaton.rollout.steps.files import FileHandOver
 
@@ -122,7 +123,8 @@ def test_a_follower_hides_its_copies_and_gets_them_again_when_it_leads(two):
 @pytest.mark.parametrize(("lcm_state", "is_needed"), [(49, True), (50, True), (3, False)])
 def test_a_vm_whose_resume_has_failed_still_needs_its_files(two, lcm_state, is_needed):
     database = NodeDatabase(two.lab.ssh, two.new, "opennebula")
-    database.rows(f"UPDATE vm_pool SET state = 3, lcm_state = {lcm_state}", what="resuming")
+    resume = f"UPDATE vm_pool SET state = 3, lcm_state = {lcm_state}"  # noqa: S608 - a number
+    database.rows(resume, what="resuming")
     try:
         assert ("VM 12 (web)" in map(str, two.mover.find_missing(two.new))) is is_needed
     finally:
@@ -237,7 +239,9 @@ def test_a_nodes_edits_are_saved_with_a_warning_if_the_leader_lacks_them(two):
     (copy,) = two.as_root(two.old, f"grep -r -l ^BOTH {SAVED}").split()
     assert re.fullmatch(rf"{SAVED}/passed-on-\w+{CONF}", copy)
     two.as_root(two.new, f"install -D {CONF} {copy}")
-    assert save([], accepted=["/etc"]) == []
+    with pytest.raises(RefusedError, match="passed-on"):
+        save([], accepted=["/etc"])
+    assert save([], accepted=["/etc", PASSED_ON_PATTERN]) == []
     two.as_root(
         two.new, f"mkdir -p {SAVED}/a; echo 'HERE = 1' | tee -a {CONF} /etc/job {SAVED}/a/b"
     )

@@ -13,6 +13,7 @@ from onebaton.model.image import Image
 from onebaton.model.node import NodeState
 from onebaton.model.world import World
 from onebaton.node.config.configuration import read_files
+from onebaton.node.config.edits import PASSED_ON_PATTERN
 from onebaton.node.drivers.stale_database import LOST_IDS
 from onebaton.operations.record import RecoveryRecord
 from onebaton.ports import ZoneApi
@@ -148,7 +149,10 @@ def _create_machines(change: Change, *, is_resumed: bool) -> tuple[str, ...]:
     step, nowhere = Provision(change.target.desired.specs("a")), World.without_zone()
     nodes = context.platform.nodes()
     if not is_resumed or {node.spec for node in nodes} != set(step.nodes):
-        if nodes:  # in one change: with the last node, the hypervisors' network would be removed
+        if nodes:
+            # No server remains to store these copies, and the backup has the configuration.
+            context.removal.accepted = {*context.removal.accepted, PASSED_ON_PATTERN}
+            # In one change: with the last node, the hypervisors' network would be removed.
             context.platform.apply(step.nodes, recreate=[node.spec.name for node in nodes])
         # The unfinished changes of the old zone ended with it.
         context.notes.forget_changes()

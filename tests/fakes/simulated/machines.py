@@ -31,6 +31,7 @@ from onebaton.model.image import Schema
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
 from onebaton.model.zone import EMPTY_LOG_INDEX, Server, Zone
+from onebaton.node.config.edits import PASSED_ON_PATTERN
 
 #: The zone's row, with all of its servers.
 ZONE_POOL, ZONE = "zone_pool", "0"
@@ -404,13 +405,14 @@ class FakeFrontEnds:
             machine.is_outdated |= machine.active and {*machine.changes} != {*merged}
             machine.changes = merged
 
-    def save_edits(self, nodes, keepers, **_):
+    def save_edits(self, nodes, keepers, *, accepted, **_):
         reached = [m for host in keepers if (m := self.machines.get(host.name)) and m.reachable]
         messages = []
         for node in nodes:
             machine = self._asked("save_edits", node)
             unique = {*machine.edits} - {*(reached[0].changes if reached else ())}
-            if (unique or machine.saved) and not reached:
+            passed_on = machine.passed_on and PASSED_ON_PATTERN not in accepted
+            if (unique or machine.saved or passed_on) and not reached:
                 raise RefusedError(f"no other server can store the edits of {node.name}")
             for keeper in reached:
                 keeper.saved |= unique | machine.saved

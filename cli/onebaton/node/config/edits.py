@@ -26,6 +26,8 @@ from onebaton.util.lists import name_some
 SAVED = "var/lib/onebaton/edits"
 #: The name of the sets that were in effect on the leader when their node was destroyed.
 PASSED_ON = "passed-on"
+#: Names these sets as a loss.
+PASSED_ON_PATTERN = f"/{SAVED}/{PASSED_ON}-*"
 NAMED = 10
 
 
@@ -145,9 +147,6 @@ class NodeEdits(NodeAdapter):
             if not has_edits_of(name, originals.get(name), file, None)
         }
         saved = {name: own.pop(name) for name in [*own] if name.startswith(f"{SAVED}/")}
-        if not leader:
-            # A restore replaces all servers, and takes their configuration from its backup.
-            return own, {n: f for n, f in saved.items() if not n.startswith(f"{SAVED}/{PASSED_ON}")}
         theirs, unique = self.read_named(leader, own), {}
         for name, file in own.items():
             if not has_edits_of(name, originals.get(name), file, theirs.get(name)):
