@@ -95,7 +95,7 @@ def test_a_file_of_d819fc9c_outlasts_the_next_patch(zone, mirror, administrator,
     administrator.onebaton("hypervisors", "plan", status=CHANGES)
 
     administrator.onebaton("rehearse", "--keep")
-    states = "systemctl is-enabled keepalived; systemctl is-active keepalived"
+    states = "systemctl is-enabled keepalived; systemctl is-active keepalived || true"
     node = zone.estate.addresses("a")[0]
     assert zone.estate.sh(node, states).split() == ["enabled", "inactive"]
 
