@@ -4,6 +4,7 @@ import re
 from dataclasses import replace
 
 import pytest
+from pyone import LCM_STATE
 from tests.fakes.reporter import ListReporter
 from tests.fakes.store import MemoryStore
 from tests.integration.frontend_lab import found_zone, front_ends
@@ -35,6 +36,11 @@ mkdir -p 0/12/disk.0.snap 1
 head -c 300000 /dev/urandom > 0/12/disk.0.snap/0; ln -s disk.0.snap/0 0/12/disk.0
 echo image > 1/abc; truncate -s 20M 1/abc
 """
+FAILED_RESUMES = ("PROLOG_RESUME_FAILURE", "PROLOG_UNDEPLOY_FAILURE")
+MOVES = (
+    *("PROLOG_RESUME", "PROLOG_UNDEPLOY", "EPILOG_STOP", "EPILOG_UNDEPLOY"),
+    *("EPILOG_STOP_FAILURE", "EPILOG_UNDEPLOY_FAILURE"),
+)
 CONTENTS = "find -L * -name '.*' -prune -o -type f -exec md5sum -- {} + | sort"
 
 
@@ -120,13 +126,17 @@ def test_a_follower_hides_its_copies_and_gets_them_again_when_it_leads(two):
     assert two.mover.warnings == []
 
 
-@pytest.mark.parametrize(("lcm_state", "is_needed"), [(49, True), (50, True), (3, False)])
-def test_a_vm_whose_resume_has_failed_still_needs_its_files(two, lcm_state, is_needed):
+@pytest.mark.parametrize("state", ["RUNNING", *FAILED_RESUMES, *MOVES])
+def test_a_vm_is_accounted_for_until_it_has_reached_its_hypervisor(two, state):
+    lcm_state = LCM_STATE[state].value
     database = NodeDatabase(two.lab.ssh, two.new, "opennebula")
     resume = f"UPDATE vm_pool SET state = 3, lcm_state = {lcm_state}"  # noqa: S608 - a number
     database.rows(resume, what="resuming")
     try:
-        assert ("VM 12 (web)" in map(str, two.mover.find_missing(two.new))) is is_needed
+        assert ("VM 12 (web)" in map(str, two.mover.find_missing(two.new))) is (
+            state in FAILED_RESUMES
+        )
+        assert [*map(str, two.mover.find_moving(two.new))] == ["VM 12 (web)"] * (state in MOVES)
     finally:
         database.rows(OBJECTS, what="restoring the objects")
 

@@ -6,11 +6,12 @@ import pytest
 from tests.fakes.desired import desired
 from tests.fakes.simulated.cluster import let_happen
 from tests.fakes.simulated.commands import Commands, commands
+from tests.fakes.simulated.disks import DATASTORE
 from tests.fakes.simulated.tool import Tool, running_zone
 from tests.simulation.playing_sequences import play_sequence
 
 from onebaton.errors import RefusedError
-from onebaton.localfiles.model import Entry
+from onebaton.localfiles.model import Entry, Owner
 from onebaton.localfiles.removal import RemovalGuard
 from onebaton.localfiles.rules import name_conflict
 from onebaton.model.facts import ConfigChange
@@ -141,6 +142,15 @@ def test_an_unreachable_machine_is_replaced_once_its_disks_are_given_up(zone):
     zone.refused("replace", "z-a1", "--yes", naming="--accept-loss vm:12")
     assert zone.run("replace", "z-a1", "--yes", "--accept-loss", "vm:12") == 0, zone.err
     assert "VM 12 (web12)" in zone.out
+
+
+def test_a_machine_that_died_while_it_sent_a_disk_is_not_destroyed(zone):
+    zone.cluster.machines["z-a1"].images["12"] = "data"
+    zone.cluster.disks.moving = (Owner("vm:12", "web12", f"{DATASTORE}/12"),)
+    zone.cluster.switch_off("z-a1")
+    zone.refused("replace", "z-a1", "--yes", naming="--accept-loss vm:12")
+    assert read_disks(zone.cluster) == {"z-a1": {"12": "data"}}
+    assert zone.run("replace", "z-a1", "--yes", "--accept-loss", "vm:12") == 0, zone.err
 
 
 @pytest.mark.parametrize(("holder", "fault"), [("z-a1", "vanish"), ("z-a3", "switch_off")])

@@ -183,17 +183,22 @@ def parse_usage(output: str, address: str) -> Usage:
         for number, name, source in rows.get("image", ())
         if dirname(normpath(source)) in unbridged
     ]
-    owners += [
-        Owner(f"vm:{number}", name, f"{paths[datastore]}/{number}")
-        for number, name, datastore, driver in rows.get("vm", ())
-        if datastore in paths and driver not in _KEEPS_NOTHING
-    ]
+    owners += _parse_vms(rows.get("vm", ()), paths)
     hosts = {
         address if _is_local(name) else name: frozenset(vms.split())
         for name, vms in rows.get("host", ())
     }
     arriving = frozenset(number for (number,) in rows.get("arriving", ()))
-    return Usage({owner.path: owner for owner in owners}, hosts, arriving, _parse_work(rows))
+    moving = _parse_vms(rows.get("moving", ()), paths)
+    return Usage({one.path: one for one in owners}, hosts, arriving, _parse_work(rows), moving)
+
+
+def _parse_vms(rows: Sequence[Sequence[str]], paths: Mapping[str, str]) -> tuple[Owner, ...]:
+    return tuple(
+        Owner(f"vm:{number}", name, f"{paths[datastore]}/{number}")
+        for number, name, datastore, driver in rows
+        if datastore in paths and driver not in _KEEPS_NOTHING
+    )
 
 
 def _parse_work(rows: Mapping[str, Sequence[Sequence[str]]]) -> DriverWork:

@@ -121,12 +121,14 @@ class Usage:
     """From the database: the owners by path, and the ids of the VMs on each hypervisor.
 
     :param arriving: VMs that a hypervisor is sending to a front-end, perhaps to a former leader.
+    :param moving: VMs between a front-end and a hypervisor. Either may have the only copy.
     """
 
     owners: Mapping[str, Owner] = field(default_factory=dict)
     hosts: Mapping[str, frozenset[str]] = field(default_factory=dict)
     arriving: frozenset[str] = frozenset()
     work: DriverWork = field(default_factory=DriverWork)
+    moving: tuple[Owner, ...] = ()
 
     def find_owner(self, path: str) -> Owner | None:
         return self.owners.get(path) or self.owners.get(path.removesuffix(".snap"))

@@ -185,6 +185,12 @@ class Mover:
         still = self.disks.read_usage(host).owners if missing else {}
         return [owner for owner in missing if owner.path in still]
 
+    def find_moving(self, host: SshTarget) -> list[Owner]:
+        """The VMs of its database that are on their way to or from a front-end's own disk."""
+        moving = self.disks.read_usage(host).moving
+        own = self.disks.find_own(host, sorted({dirname(vm.path) for vm in moving}))
+        return [vm for vm in moving if dirname(vm.path) in own]
+
     def copy_logs(self, source: SshTarget, target: SshTarget) -> bool:
         """Returns whether they were copied. No command fails for a log."""
         try:

@@ -57,9 +57,11 @@ class RemovalGuard:
             self._move_files(host, listing, leader)
         unread = [node for node in nodes if node.host not in listings]
         spares = {host: [*listing.list_spares()] for host, listing in listings.items()}
-        if (unread or any(spares.values())) and (missing := self._find_missing(survivors)):
+        if unread or any(spares.values()):
+            moving = self._find_moving(survivors) if unread else ()
+            missing = self._find_missing(survivors)
             self._keep_last_spares(spares, missing)
-            self._account_for(unread, missing)
+            self._account_for(unread, missing, moving)
         # If this fails, the platform only keeps more.
         on_each(logged, disks.release)
 
@@ -107,8 +109,13 @@ class RemovalGuard:
         for host, paths in spares.items():
             self._require_accepted(host, usage, [*filter(usage.find_owner, paths)], cause)
 
-    def _account_for(self, unread: Sequence[Node], missing: Sequence[Owner]) -> None:
-        """What the database lists, and no other server has, may be on these machines."""
+    def _account_for(
+        self, unread: Sequence[Node], missing: Sequence[Owner], moving: Sequence[Owner]
+    ) -> None:
+        """What the database lists, and no other server has, may be on these machines.
+
+        :param moving: another server's copy of these VMs may be incomplete or outdated.
+        """
         if not unread:
             return
         existing = [
@@ -116,22 +123,31 @@ class RemovalGuard:
             for node in unread
             if node.state is not NodeState.VANISHED or not self.is_vanished_safe
         ]
-        refused = [owner for owner in missing if not is_accepted(owner.id, self.accepted)]
+        refused = [one for one in (*missing, *moving) if not is_accepted(one.id, self.accepted)]
         if existing and refused:
             raise RefusedError(
                 f"{', '.join(existing)} cannot be read, and may have the only copy of "
                 f"{name_some(refused)}",
                 details=[f"{owner}: {owner.path}" for owner in refused],
-                resolution="Start the machine, or save these files from its disk (docs/local-files"
+                resolution="Wait for running transfers to end. "
+                * bool(moving)
+                + "Start the machine, or save these files from its disk (docs/local-files"
                 ".md). To destroy it all the same, add: "
                 + offer_losses([owner.id for owner in refused]),
                 losses=[owner.id for owner in refused],
             )
-        self.mover.warn(
-            f"no server has the files of {name_some(missing)}: they may have been on "
-            f"{', '.join(node.spec.name for node in unread)}. A podman host keeps them in the "
-            "node's volume (docs/local-files.md)"
-        )
+        if missing:
+            self.mover.warn(
+                f"no server has the files of {name_some(missing)}: they may have been on "
+                f"{', '.join(node.spec.name for node in unread)}. A podman host keeps them in the "
+                "node's volume (docs/local-files.md)"
+            )
+
+    def _find_moving(self, survivors: Sequence[SshTarget]) -> Sequence[Owner]:
+        for host in survivors:
+            with suppress(OnebatonError):
+                return self.mover.find_moving(host)
+        return ()
 
     def _find_missing(self, survivors: Sequence[SshTarget]) -> Sequence[Owner]:
         listings = self._list_reachable(survivors)

@@ -9,6 +9,10 @@ SELECT 'vm', oid, name, EXTRACTVALUE(body, '/VM/HISTORY_RECORDS/HISTORY/DS_ID'),
   EXTRACTVALUE(body, '/VM/HISTORY_RECORDS/HISTORY/TM_MAD') FROM vm_pool
   WHERE state IN (4, 9) OR (state = 3 AND lcm_state IN (49, 50)) OR (state IN (1, 2)
     AND EXTRACTVALUE(body, '/VM/HISTORY_RECORDS/HISTORY/ACTION') IN ('5', '6', '9'));
+-- PROLOG_RESUME and PROLOG_UNDEPLOY; EPILOG_STOP, EPILOG_UNDEPLOY and their failures.
+SELECT 'moving', oid, name, EXTRACTVALUE(body, '/VM/HISTORY_RECORDS/HISTORY/DS_ID'),
+  EXTRACTVALUE(body, '/VM/HISTORY_RECORDS/HISTORY/TM_MAD') FROM vm_pool
+  WHERE state = 3 AND lcm_state IN (9, 31, 10, 30, 41, 42);
 -- EPILOG_STOP and EPILOG_UNDEPLOY.
 SELECT 'arriving', oid FROM vm_pool WHERE state = 3 AND lcm_state IN (10, 30);
 -- Those that may be in an operation, and the VMs that may write to an image.

@@ -20,6 +20,7 @@ class FakeDisks:
     def __init__(self, cluster: "SimulatedCluster") -> None:
         self.cluster = cluster
         self.undeployed: set[str] = set()
+        self.moving: tuple[Owner, ...] = ()
         self.size_kib = 1
         self.copy_s = 0.0
 
@@ -40,7 +41,7 @@ class FakeDisks:
         if self._machine(host).database is None:
             raise StepFailedError(f"{host.name} has no database")
         owners = (Owner(f"vm:{n}", f"web{n}", f"{DATASTORE}/{n}") for n in sorted(self.undeployed))
-        return Usage({owner.path: owner for owner in owners})
+        return Usage({owner.path: owner for owner in owners}, moving=self.moving)
 
     def transfer(self, source, target, _path, transfers, **_):
         for one in transfers:
