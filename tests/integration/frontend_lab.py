@@ -242,3 +242,12 @@ def front_end_image(podman: Podman, version: str) -> str:
     for old in older:
         podman.run(["rmi", old], timeout_s=60, check=False)
     return image
+
+
+def found_and_seed(lab: Lab, first: SshTarget, others: list[SshTarget]) -> None:
+    """The first machine leads a zone, and the others have its secrets and its database."""
+    for host in (first, *others):
+        lab.frontends.wait_ready(host, timeout_s=60)
+    found_zone(lab, first)
+    lab.frontends.secrets.copy_secrets(first, others)
+    lab.frontends.database.seed(first, others, timeout_s=60)

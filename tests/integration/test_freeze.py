@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from tests.integration.frontend_lab import Lab, endpoint, found_zone, front_ends, wait_for
+from tests.integration.frontend_lab import Lab, endpoint, found_and_seed, front_ends, wait_for
 
 from onebaton.errors import UnavailableError
 from onebaton.model.node import SshTarget
@@ -24,11 +24,7 @@ DRAIN_S = 0.05
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     with front_ends(tmp_path_factory.mktemp("freeze"), 3, subnet="10.201.33") as lab:
         first, *rest = lab.hosts
-        for host in lab.hosts:
-            lab.frontends.wait_ready(host, timeout_s=60)
-        found_zone(lab, first)
-        lab.frontends.secrets.copy_secrets(first, rest)
-        lab.frontends.database.seed(first, rest, timeout_s=60)
+        found_and_seed(lab, first, rest)
         for number, host in enumerate(rest, start=1):
             server = f'SERVER=[NAME="{host.name}",ENDPOINT="{endpoint(host)}"]'
             assert lab.call(first, "one.zone.addserver", 0, server)[0]

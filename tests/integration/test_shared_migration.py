@@ -2,7 +2,7 @@
 
 import pytest
 from tests.integration.cutover_ports import CutoverPorts
-from tests.integration.frontend_lab import found_zone, front_ends
+from tests.integration.frontend_lab import found_and_seed, front_ends
 
 from onebaton.config.schema import DatabaseConfig
 from onebaton.model.facts import PremigrationStage
@@ -14,11 +14,7 @@ pytestmark = pytest.mark.integration
 def test_every_node_has_the_migrators_files_although_the_zone_has_no_writes(tmp_path):
     with front_ends(tmp_path, 3, versions=["6.10.5", "7.4.0", "7.4.0"], subnet="10.201.34") as lab:
         old, *nodes = lab.hosts
-        for host in lab.hosts:
-            lab.frontends.wait_ready(host, timeout_s=60)
-        found_zone(lab, old)
-        lab.frontends.secrets.copy_secrets(old, nodes)
-        lab.frontends.database.seed(old, nodes, timeout_s=60)
+        found_and_seed(lab, old, nodes)
         for node in nodes:
             lab.frontends.configuration.configure(node, server_id=1, election_timeout_ms=1000)
         copies = CutoverPorts(
