@@ -168,7 +168,9 @@ def test_an_outdated_disk_on_the_next_leader_is_set_aside(
     directory = fail_over_to_an_outdated_disk(site, administrator)
     outdated = site.read_checksum(site.estate.leader(), f"{directory}/disk.0")
     assert "another version" in administrator.onebaton("recover").err
-    assert [*find_set_aside(site, directory)] == [outdated]
+    leader = site.estate.leader()
+    (kept,) = site.estate.sh(leader, f"ls {directory}.conflict-*/disk.0").split()
+    assert site.read_checksum(leader, kept) == outdated
     work(site, "undeploy")
     require_intact(site)
 
