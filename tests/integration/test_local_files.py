@@ -136,7 +136,8 @@ def test_a_vm_is_accounted_for_until_it_has_reached_its_hypervisor(two, state):
         assert ("VM 12 (web)" in map(str, two.mover.find_missing(two.new))) is (
             state in FAILED_RESUMES
         )
-        assert [*map(str, two.mover.find_moving(two.new))] == ["VM 12 (web)"] * (state in MOVES)
+        unsure = two.mover.find_missing(two.new, with_moving=True)
+        assert [*map(str, unsure)].count("VM 12 (web)") == (state != "RUNNING")
     finally:
         database.rows(OBJECTS, what="restoring the objects")
 

@@ -153,6 +153,14 @@ def test_a_machine_that_died_while_it_sent_a_disk_is_not_destroyed(zone):
     assert zone.run("replace", "z-a1", "--yes", "--accept-loss", "vm:12") == 0, zone.err
 
 
+def test_a_disk_in_transit_is_named_when_its_node_has_vanished(zone):
+    zone.cluster.machines["z-a2"].images["12"] = "outdated"
+    zone.cluster.disks.moving = (Owner("vm:12", "web12", f"{DATASTORE}/12"),)
+    zone.cluster.vanish("z-a1")
+    assert zone.run("replace", "z-a1", "--yes") == 0, zone.err
+    assert "only copy of VM 12 (web12)" in zone.out
+
+
 @pytest.mark.parametrize(("holder", "fault"), [("z-a1", "vanish"), ("z-a3", "switch_off")])
 def test_no_decision_is_needed_if_nothing_more_is_lost(zone, holder, fault):
     undeploy(zone.cluster, holder)

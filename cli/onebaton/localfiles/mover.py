@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from posixpath import dirname
 
 from onebaton.errors import OnebatonError, StepFailedError
-from onebaton.localfiles.model import Listing, Owner, Transfer, stem_of
+from onebaton.localfiles.model import Listing, Owner, Transfer, Usage, stem_of
 from onebaton.localfiles.ports import Disks
 from onebaton.localfiles.rules import Comparison
 from onebaton.localfiles.transfers import NAMED, Link
@@ -165,31 +165,34 @@ class Mover:
                     "(docs/local-files.md)"
                 )
 
-    def record_owners(self, host: SshTarget) -> tuple[Owner, ...]:
-        """The VMs and images that the database places on a front-end's own disk."""
-        owners = {} if self.is_clone else self.disks.read_usage(host).owners
-        own = self.disks.find_own(host, sorted({*map(dirname, owners)}))
-        local = tuple(owner for path, owner in owners.items() if dirname(path) in own)
-        if local != (self.note.load() or ()):
-            self.note.save(local)
-        return local
+    def record_owners(self, host: SshTarget) -> Usage:
+        """What its database places on a front-end's own disk, or on the way to or from one."""
+        usage = Usage() if self.is_clone else self.disks.read_usage(host)
+        paths = (*usage.owners, *(vm.path for vm in usage.moving))
+        own = self.disks.find_own(host, sorted({*map(dirname, paths)}))
+        owners = {path: owner for path, owner in usage.owners.items() if dirname(path) in own}
+        if (*owners.values(),) != (self.note.load() or ()):
+            self.note.save((*owners.values(),))
+        return Usage(owners, moving=tuple(vm for vm in usage.moving if dirname(vm.path) in own))
 
-    def find_missing(self, host: SshTarget, others: Iterable[Listing] = ()) -> list[Owner]:
-        """The VMs and images of its database whose files neither it nor the others have."""
-        if not (owners := self.record_owners(host)):
-            return []
-        listings = (self.disks.list_files(host), *others)
+    def find_missing(
+        self, host: SshTarget, others: Iterable[Listing] = (), *, with_moving: bool = False
+    ) -> list[Owner]:
+        """The VMs and images of its database whose files neither it nor the others have.
+
+        :param with_moving: also the VMs in transit, whose copies may be incomplete or outdated.
+        """
+        usage = self.record_owners(host)
+        listings = (self.disks.list_files(host), *others) if usage.owners else ()
         present = {path for listing in listings for path, _ in listing.list_entries()}
-        missing = [owner for owner in owners if owner.path not in present]
+        absent = usage.owners.keys() - present
+        moving = {vm.path for vm in usage.moving if with_moving}
+        if not absent and not moving:
+            return []
         # A user may have resumed or deleted one meanwhile.
-        still = self.disks.read_usage(host).owners if missing else {}
-        return [owner for owner in missing if owner.path in still]
-
-    def find_moving(self, host: SshTarget) -> list[Owner]:
-        """The VMs of its database that are on their way to or from a front-end's own disk."""
-        moving = self.disks.read_usage(host).moving
-        own = self.disks.find_own(host, sorted({dirname(vm.path) for vm in moving}))
-        return [vm for vm in moving if dirname(vm.path) in own]
+        still = self.disks.read_usage(host)
+        candidates = (*still.owners.values(), *(still.moving if with_moving else ()))
+        return [owner for owner in candidates if owner.path in absent or owner.path in moving]
 
     def copy_logs(self, source: SshTarget, target: SshTarget) -> bool:
         """Returns whether they were copied. No command fails for a log."""

@@ -58,10 +58,9 @@ class RemovalGuard:
         unread = [node for node in nodes if node.host not in listings]
         spares = {host: [*listing.list_spares()] for host, listing in listings.items()}
         if unread or any(spares.values()):
-            moving = self._find_moving(survivors) if unread else ()
-            missing = self._find_missing(survivors)
+            missing = self._find_missing(survivors, with_moving=bool(unread))
             self._keep_last_spares(spares, missing)
-            self._account_for(unread, missing, moving)
+            self._account_for(unread, missing)
         # If this fails, the platform only keeps more.
         on_each(logged, disks.release)
 
@@ -109,13 +108,8 @@ class RemovalGuard:
         for host, paths in spares.items():
             self._require_accepted(host, usage, [*filter(usage.find_owner, paths)], cause)
 
-    def _account_for(
-        self, unread: Sequence[Node], missing: Sequence[Owner], moving: Sequence[Owner]
-    ) -> None:
-        """What the database lists, and no other server has, may be on these machines.
-
-        :param moving: another server's copy of these VMs may be incomplete or outdated.
-        """
+    def _account_for(self, unread: Sequence[Node], missing: Sequence[Owner]) -> None:
+        """What the database lists, and no other server has, may be on these machines."""
         if not unread:
             return
         existing = [
@@ -123,37 +117,31 @@ class RemovalGuard:
             for node in unread
             if node.state is not NodeState.VANISHED or not self.is_vanished_safe
         ]
-        refused = [one for one in (*missing, *moving) if not is_accepted(one.id, self.accepted)]
+        refused = [one for one in missing if not is_accepted(one.id, self.accepted)]
         if existing and refused:
             raise RefusedError(
                 f"{', '.join(existing)} cannot be read, and may have the only copy of "
                 f"{name_some(refused)}",
                 details=[f"{owner}: {owner.path}" for owner in refused],
-                resolution="Wait for running transfers to end. "
-                * bool(moving)
-                + "Start the machine, or save these files from its disk (docs/local-files"
-                ".md). To destroy it all the same, add: "
-                + offer_losses([owner.id for owner in refused]),
+                resolution="If OpenNebula is transferring them, wait. Otherwise start the machine, "
+                "or save them from its disk (docs/local-files.md). To destroy it all the same, "
+                "add: " + offer_losses([owner.id for owner in refused]),
                 losses=[owner.id for owner in refused],
             )
         if missing:
             self.mover.warn(
-                f"no server has the files of {name_some(missing)}: they may have been on "
-                f"{', '.join(node.spec.name for node in unread)}. A podman host keeps them in the "
-                "node's volume (docs/local-files.md)"
+                f"the only copy of {name_some(missing)} may have been on "
+                f"{', '.join(node.spec.name for node in unread)}. A podman host keeps the files in "
+                "the node's volume (docs/local-files.md)"
             )
 
-    def _find_moving(self, survivors: Sequence[SshTarget]) -> Sequence[Owner]:
-        for host in survivors:
-            with suppress(OnebatonError):
-                return self.mover.find_moving(host)
-        return ()
-
-    def _find_missing(self, survivors: Sequence[SshTarget]) -> Sequence[Owner]:
+    def _find_missing(
+        self, survivors: Sequence[SshTarget], *, with_moving: bool
+    ) -> Sequence[Owner]:
         listings = self._list_reachable(survivors)
         for host in listings:
             with suppress(OnebatonError):
-                return self.mover.find_missing(host, listings.values())
+                return self.mover.find_missing(host, listings.values(), with_moving=with_moving)
         present = {path for listing in listings.values() for path, _ in listing.list_entries()}
         return [owner for owner in self.mover.note.load() or () if owner.path not in present]
 
