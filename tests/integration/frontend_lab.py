@@ -44,7 +44,7 @@ echo 'deb [trusted=yes] file:/srv/packages ./' > /etc/apt/sources.list.d/test.li
 printf 'Package: opennebula*\\nPin: version @VERSION@*\\nPin-Priority: 1001\\n' \
   > /etc/apt/preferences.d/test.pref
 apt-get update -q
-apt-get install -q -y opennebula
+apt-get install -q -y 'opennebula=@VERSION@*'
 if apt-cache madison opennebula-migration | grep -qF ' @VERSION@'; then
   apt-get install -q -y opennebula-migration
 fi
