@@ -1,13 +1,18 @@
-"""The only node of a zone is switched off, and the zone is restored in its place."""
+"""The only node of a zone fails, and the zone is restored in its place."""
 
 from pathlib import Path
 
 import pytest
 from tests.e2e.conftest import NEW, lab_of
+from tests.e2e.running import run
 from tests.e2e.traffic import DOCUMENT, SERVICE_TYPE
 from tests.faults.faults import podman
 
+from onebaton.node.config.edits import PASSED_ON, SAVED
+
 pytestmark = [pytest.mark.faults]
+
+REFUSED = 4
 
 
 def test_a_restore_replaces_the_machine_and_keeps_the_network(tmp_path: Path):
@@ -28,4 +33,16 @@ def test_a_restore_replaces_the_machine_and_keeps_the_network(tmp_path: Path):
 
         assert podman("network", "inspect", "--format", "{{.Created}}", "onebaton-flo") == network
         assert podman("inspect", "--format", "{{.Id}}", "flo-a1") != machine
+        assert lab.documents(lab.vip, SERVICE_TYPE) == {number: "kept"}
+
+        # A machine that runs can be read: a saved edit needs a decision, a passed-on one does not.
+        edit, passed_on = (f"/{SAVED}/{origin}-0/etc/one/x" for origin in ("flo-b1", PASSED_ON))
+        (address,) = lab.running()
+        lab.sh(address, f"for f in {edit} {passed_on}; do install -D /etc/hostname $f; done")
+        lab.sh(address, "systemctl mask --now opennebula")
+        refused = run(lab.command("restore", "--yes"))
+        assert refused.status == REFUSED, refused.err
+        assert edit in refused.err
+        assert PASSED_ON not in refused.err
+        lab.onebaton("restore", "--yes", "--accept-loss", edit)
         assert lab.documents(lab.vip, SERVICE_TYPE) == {number: "kept"}
