@@ -26,7 +26,8 @@ from onebaton.federation.slave import Slave
 from onebaton.image.catalogue import Catalogue
 from onebaton.jobs.adapter import SshJobs
 from onebaton.localfiles.adapter import SshDisks
-from onebaton.localfiles.mover import Mover, owners_note
+from onebaton.localfiles.mover import Mover
+from onebaton.localfiles.notes import FileNotes
 from onebaton.localfiles.ports import Disks
 from onebaton.localfiles.removal import RemovalGuard
 from onebaton.model.federation import Peer
@@ -533,7 +534,7 @@ class Context(contextlib.ExitStack):
     @cached_property
     def mover(self) -> Mover:
         is_clone = self.config.clone is not None
-        return Mover(self.disks, self.reporter, owners_note(self.store), is_clone)
+        return Mover(self.disks, self.reporter, FileNotes(self.store), is_clone)
 
     @cached_property
     def removal(self) -> RemovalGuard:

@@ -14,7 +14,8 @@ from onebaton.config.inventory import InventoryConfig
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.localfiles.adapter import SshDisks
 from onebaton.localfiles.model import Entry, Transfer
-from onebaton.localfiles.mover import Mover, owners_note
+from onebaton.localfiles.mover import Mover
+from onebaton.localfiles.notes import FileNotes
 from onebaton.node.config.edits import PASSED_ON_PATTERN
 from onebaton.node.database.mariadb import NodeDatabase
 from onebaton.rollout.steps.files import FileHandOver
@@ -67,7 +68,7 @@ class Machines:
         self.lab, (self.old, self.new) = lab, lab.hosts
         reporter, frontends = ListReporter(), lab.frontends
         self.disks = SshDisks(lab.ssh, frontends.config, reporter, frontends.clock)
-        self.mover = Mover(self.disks, reporter, owners_note(MemoryStore()))
+        self.mover = Mover(self.disks, reporter, FileNotes(MemoryStore()))
         for host in lab.hosts:
             self.as_root(
                 host, f"rm -rf {STORES} {SAVED} /dev/shm/1; install -d -o oneadmin {STORES}"

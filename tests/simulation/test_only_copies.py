@@ -66,7 +66,7 @@ def test_an_outdated_disk_that_was_set_aside_stays_out_of_use_on_the_next_leader
     assert "z-a2 had another version of VM 12 (web12) than z-a1" in zone.err
 
 
-@pytest.mark.parametrize("moment", ["before", "after"])
+@pytest.mark.parametrize("moment", ["before", "after", "after a kill"])
 def test_the_current_disk_is_kept_if_a_user_resumes_the_outdated_one_meanwhile(zone, moment):
     def resume():
         cluster.disks.undeployed.clear()
@@ -76,10 +76,27 @@ def test_the_current_disk_is_kept_if_a_user_resumes_the_outdated_one_meanwhile(z
     undeploy(cluster, "z-a2", "outdated")
     undeploy(cluster, "z-a1", "newest")
     cluster.machines["z-a1"].history |= {Entry("12", "outdated")}
-    let_happen(cluster, f"{moment} copy_files z-a2", resume)
+    if moment == "after a kill":
+        zone.killed("recover", at="after copy_files z-a2")
+        resume()
+    else:
+        let_happen(cluster, f"{moment} copy_files z-a2", resume)
     assert zone.run("recover") == 0, zone.err
     assert read_disks(cluster)["z-a2"] == {name_conflict(Entry("12", "newest")): "newest"}
     assert "another version" in zone.err
+
+
+def test_a_disk_that_is_resumed_after_its_replacement_is_not_kept_twice(zone):
+    cluster = zone.cluster
+    undeploy(cluster, "z-a2", "outdated")
+    undeploy(cluster, "z-a1", "newest")
+    cluster.machines["z-a1"].history |= {Entry("12", "outdated")}
+    former, leader, _ = (node.host for node in cluster.platform.nodes())
+    Tool(cluster, desired(3)).ctx.mover.collect(leader, [former])
+    cluster.disks.undeployed.clear()
+    assert cluster.machines["z-a2"].images.pop("12") == "newest"
+    Tool(cluster, desired(3)).recover()
+    assert read_disks(cluster) == {}
 
 
 def test_the_sequences_notice_a_missing_guard(monkeypatch):

@@ -64,10 +64,10 @@ def test_a_version_that_a_former_leader_has_set_aside_does_not_come_back_into_us
 
 def test_only_an_adopted_leader_may_have_booted_a_copy_that_is_gone():
     found, transfer = compare(has(None, A), has(B, A)), Transfer(B, "12")
-    assert found.may_boot_outdated(transfer, is_adopted=True)
-    assert not found.may_boot_outdated(transfer, is_adopted=False)
+    assert found.find_at_risk([transfer], is_adopted=True) == {f"{PATH}/12"}
+    assert not found.find_at_risk([transfer], is_adopted=False)
     arriving = replace(found, usage=parse_usage("arriving\t12\n", ""))
-    assert not arriving.may_boot_outdated(transfer, is_adopted=True)
+    assert not arriving.find_at_risk([transfer], is_adopted=True)
 
 
 def test_what_the_database_needs_never_counts_as_deleted():

@@ -7,28 +7,17 @@ from posixpath import dirname
 
 from onebaton.errors import OnebatonError, StepFailedError
 from onebaton.localfiles.model import Listing, Owner, Transfer, Usage, stem_of
+from onebaton.localfiles.notes import FileNotes
 from onebaton.localfiles.ports import Disks
 from onebaton.localfiles.rules import Comparison
 from onebaton.localfiles.transfers import NAMED, Link
 from onebaton.model.node import SshTarget, machine_of
 from onebaton.model.world import World
-from onebaton.ports import Reporter, Store
-from onebaton.state.store import Note
+from onebaton.ports import Reporter
 from onebaton.util.lists import name_some
 
 #: How often entries that have changed during their copy are copied.
 MAX_ROUNDS = 3
-
-
-def owners_note(store: Store) -> Note[tuple[Owner, ...]]:
-    """What was last seen on the leader's own disk, for the day when no database can be read."""
-    return Note(
-        store,
-        tuple[Owner, ...],
-        key="local-files.json",
-        about="the list of VMs and images on the leader's own disk",
-        resolution="Remove it, then run `onebaton recover`, which writes it again.",
-    )
 
 
 @dataclass
@@ -42,7 +31,7 @@ class Mover:
 
     disks: Disks
     reporter: Reporter
-    note: Note[tuple[Owner, ...]]
+    notes: FileNotes
     is_clone: bool = False
     warnings: list[str] = field(default_factory=list)
     postponements: int = 0
@@ -60,21 +49,21 @@ class Mover:
         self, link: Link, is_wanted: Callable[[str], bool] = lambda _path: True
     ) -> list[Comparison]:
         """Give the leader what only the other machine has; returns the comparison that shows it."""
-        at_risk: set[str] = set()
+        at_risk = self.notes.load_at_risk(link.other)
 
         def choose(one: Comparison) -> list[Transfer]:
             wanted = [t for t in one.list_to_fetch() if is_wanted(f"{one.path}/{t.entry.name}")]
             chosen = {t.entry.name: t for t in (*wanted, *one.list_to_preserve(at_risk))}
-            at_risk.update(
-                f"{one.path}/{transfer.name}"
-                for transfer in wanted
-                if one.may_boot_outdated(transfer, is_adopted=not link.leader.identity)
-            )
+            if paths := one.find_at_risk(wanted, is_adopted=not link.leader.identity):
+                at_risk.update(paths)
+                self.notes.save_at_risk(link.other, at_risk)
             return [*chosen.values()]
 
         for _ in range(MAX_ROUNDS + 1):
             found = link.compare(link.other)
             if not link.copy(link.other, [(one, choose(one)) for one in found]):
+                if at_risk:
+                    self.notes.save_at_risk(link.other, ())
                 if link.copied:
                     names = f"{link.other.name} to {link.leader.name}"
                     self.reporter.note(f"copied from {names}: {link.describe(link.copied)}")
@@ -171,8 +160,8 @@ class Mover:
         paths = (*usage.owners, *(vm.path for vm in usage.moving))
         own = self.disks.find_own(host, sorted({*map(dirname, paths)}))
         owners = {path: owner for path, owner in usage.owners.items() if dirname(path) in own}
-        if (*owners.values(),) != (self.note.load() or ()):
-            self.note.save((*owners.values(),))
+        if (*owners.values(),) != (self.notes.owners.load() or ()):
+            self.notes.owners.save((*owners.values(),))
         return Usage(owners, moving=tuple(vm for vm in usage.moving if dirname(vm.path) in own))
 
     def find_missing(

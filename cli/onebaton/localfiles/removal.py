@@ -71,7 +71,7 @@ class RemovalGuard:
     def _move_files(self, host: SshTarget, listing: Listing, leader: SshTarget | None) -> None:
         paths = [path for path, _ in listing.list_entries()]
         if leader is None:
-            usage = Usage({owner.path: owner for owner in self.mover.note.load() or ()})
+            usage = Usage({owner.path: owner for owner in self.mover.notes.owners.load() or ()})
             self._require_accepted(host, usage, paths, RefusedError("no other server leads"))
             return
         link = self.mover.link(leader, host)
@@ -143,7 +143,9 @@ class RemovalGuard:
             with suppress(OnebatonError):
                 return self.mover.find_missing(host, listings.values(), with_moving=with_moving)
         present = {path for listing in listings.values() for path, _ in listing.list_entries()}
-        return [owner for owner in self.mover.note.load() or () if owner.path not in present]
+        return [
+            owner for owner in self.mover.notes.owners.load() or () if owner.path not in present
+        ]
 
     def _save_edits(self, hosts: Sequence[SshTarget], keepers: Sequence[SshTarget]) -> None:
         saved = self.configuration().save_edits(

@@ -5,7 +5,7 @@ machine has it. Where neither machine has seen the other's version, both are kep
 stays in use, unless a former leader has already set it aside.
 """
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 from hashlib import sha256
 
@@ -74,16 +74,14 @@ class Comparison:
             else:
                 yield Transfer(entry, name_conflict(entry))
 
-    def may_boot_outdated(self, transfer: Transfer, *, is_adopted: bool) -> bool:
-        """Whether a user can have resumed this VM from an earlier copy on the leader.
+    def find_at_risk(self, transfers: Iterable[Transfer], *, is_adopted: bool) -> set[str]:
+        """The paths of the VMs that a user can have resumed from an earlier copy on the leader.
 
         :param is_adopted: the leader did not hide its copies while it was a follower.
         """
-        name = transfer.name
-        if not name.isdecimal() or name in self.usage.arriving:
-            return False
-        had_copy = is_adopted and any(past.name == name for past in self.at_leader.history)
-        return bool(transfer.replaces) or had_copy
+        earlier = {past.name for past in self.at_leader.history} if is_adopted else set()
+        names = {one.name for one in transfers if one.replaces or one.name in earlier}
+        return {f"{self.path}/{name}" for name in names - self.usage.arriving if name.isdecimal()}
 
     def list_to_preserve(self, paths: Collection[str]) -> Iterator[Transfer]:
         """Second copies for those of these VMs that have left: a driver removes the first one."""

@@ -19,7 +19,7 @@ def destroy_zone(context: Context) -> str:
         nodes = context.platform.nodes()
         context.removal.gives_up_all = True
         context.platform.apply([])
-        context.mover.note.forget()
+        context.mover.notes.forget()
         restore_note(context.store).forget()
         latest(context.store).forget()
         notes.forget_rollout()
