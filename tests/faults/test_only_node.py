@@ -35,14 +35,10 @@ def test_a_restore_replaces_the_machine_and_keeps_the_network(tmp_path: Path):
         assert podman("inspect", "--format", "{{.Id}}", "flo-a1") != machine
         assert lab.documents(lab.vip, SERVICE_TYPE) == {number: "kept"}
 
-        # A machine that runs can be read: a saved edit needs a decision, a passed-on one does not.
-        edit, passed_on = (f"/{SAVED}/{origin}-0/etc/one/x" for origin in ("flo-b1", PASSED_ON))
-        (address,) = lab.running()
-        lab.sh(address, f"for f in {edit} {passed_on}; do install -D /etc/hostname $f; done")
+        # A machine that still runs is not replaced, even if its oned is down.
+        (address,), copy = lab.running(), f"/{SAVED}/{PASSED_ON}-0/etc/one/oned.conf"
+        lab.sh(address, f"echo edited | install -D /dev/stdin {copy}")
         lab.sh(address, "systemctl mask --now opennebula")
         refused = run(lab.command("restore", "--yes"))
-        assert refused.status == REFUSED, refused.err
-        assert edit in refused.err
-        assert PASSED_ON not in refused.err
-        lab.onebaton("restore", "--yes", "--accept-loss", edit)
-        assert lab.documents(lab.vip, SERVICE_TYPE) == {number: "kept"}
+        assert (refused.status, "still run: flo-a1" in refused.err) == (REFUSED, True), refused.err
+        assert lab.sh(address, f"cat {copy}") == "edited"
