@@ -41,4 +41,4 @@ def test_a_restore_replaces_the_machine_and_keeps_the_network(tmp_path: Path):
         lab.sh(address, "systemctl mask --now opennebula")
         refused = run(lab.command("restore", "--yes"))
         assert (refused.status, "still run: flo-a1" in refused.err) == (REFUSED, True), refused.err
-        assert lab.sh(address, f"cat {copy}") == "edited"
+        assert lab.sh(address, f"cat {copy}") == "edited\n"
