@@ -137,6 +137,8 @@ def test_a_vm_is_accounted_for_until_it_has_reached_its_hypervisor(two, state):
         assert ("VM 12 (web)" in map(str, two.mover.find_missing(two.new))) is (
             state in FAILED_RESUMES
         )
+        moving = two.mover.record_owners(two.new).moving
+        assert [*map(str, moving)] == ["VM 12 (web)"] * (state in MOVES)
         unsure = two.mover.find_missing(two.new, with_moving=True)
         assert [*map(str, unsure)].count("VM 12 (web)") == (state != "RUNNING")
     finally:
