@@ -10,7 +10,7 @@ from tests.fakes.simulated.disks import DATASTORE
 from tests.fakes.simulated.tool import Tool, running_zone
 from tests.simulation.playing_sequences import play_sequence
 
-from onebaton.errors import RefusedError
+from onebaton.errors import RefusedError, StepFailedError
 from onebaton.localfiles.model import Entry, Owner
 from onebaton.localfiles.removal import RemovalGuard
 from onebaton.localfiles.rules import name_conflict
@@ -168,6 +168,16 @@ def test_a_machine_that_died_while_it_sent_a_disk_is_not_destroyed(zone):
     zone.refused("replace", "z-a1", "--yes", naming="--accept-loss vm:12")
     assert read_disks(zone.cluster) == {"z-a1": {"12": "data"}}
     assert zone.run("replace", "z-a1", "--yes", "--accept-loss", "vm:12") == 0, zone.err
+
+
+def test_a_disk_in_transit_is_protected_if_no_files_can_be_listed(zone):
+    def fail(*_):
+        raise StepFailedError("listing the datastores timed out")
+
+    zone.cluster.disks.moving = (Owner("vm:12", "web12", f"{DATASTORE}/12"),)
+    zone.cluster.disks.list_files = fail
+    zone.cluster.switch_off("z-a1")
+    zone.refused("replace", "z-a1", "--yes", naming="--accept-loss vm:12")
 
 
 def test_a_disk_in_transit_is_named_when_its_node_has_vanished(zone):

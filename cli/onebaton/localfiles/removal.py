@@ -143,9 +143,13 @@ class RemovalGuard:
             with suppress(OnebatonError):
                 return self.mover.find_missing(host, listings.values(), with_moving=with_moving)
         present = {path for listing in listings.values() for path, _ in listing.list_entries()}
-        return [
-            owner for owner in self.mover.notes.owners.load() or () if owner.path not in present
-        ]
+        stored = self.mover.notes.owners.load() or ()
+        missing = [owner for owner in stored if owner.path not in present]
+        # A database may be readable although its machine's files cannot be listed.
+        for host in survivors if with_moving else ():
+            with suppress(OnebatonError):
+                return [*dict.fromkeys((*missing, *self.mover.record_owners(host).moving))]
+        return missing
 
     def _save_edits(self, hosts: Sequence[SshTarget], keepers: Sequence[SshTarget]) -> None:
         saved = self.configuration().save_edits(
