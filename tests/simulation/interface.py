@@ -26,9 +26,11 @@ from onebaton.health.drift import AREAS, DriftView
 from onebaton.hypervisors.record import MaintenanceRecord
 from onebaton.hypervisors.status import HostsView
 from onebaton.image.catalogue import Channel, ImageRow, ImageView, PackageRow, Revocation
+from onebaton.localfiles.model import Owner as FileOwner
 from onebaton.main import COMMANDS
 from onebaton.model.cutover import CutoverRecord
 from onebaton.model.image import Image
+from onebaton.model.node import SshTarget
 from onebaton.node.config.overlay.model import Applied
 from onebaton.operations.handover.model import KeptDrivers
 from onebaton.operations.record import RecoveryRecord
@@ -88,6 +90,8 @@ INPUTS = {
     "file:kept-drivers": KeptDrivers,
     "file:definitions": NodeRecord,
     "file:overlay": Applied,
+    "file:local-files": FileOwner,
+    "file:machines": SshTarget,
 }
 #: Marks a key or an option that cannot be left out.
 REQUIRED = " required"
