@@ -3,6 +3,7 @@
 import gc
 import os
 import shutil
+import signal
 from collections.abc import Generator
 from pathlib import Path
 
@@ -18,6 +19,8 @@ from onebaton.errors import OnebatonError
 os.environ.pop("COLUMNS", None)
 # Garbage collection takes a third of the time of Terraform and its providers.
 os.environ.setdefault("GOGC", "400")
+# A script's background job ignores SIGINT, and so would the commands that the tests interrupt.
+signal.signal(signal.SIGINT, signal.default_int_handler)
 # A busy machine must not fail a test.
 settings.register_profile("untimed", settings(), deadline=None)
 settings.load_profile("untimed")
