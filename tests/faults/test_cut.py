@@ -55,6 +55,7 @@ AFTERWARDS_S = 2.0
 @pytest.fixture(scope="module")
 def cut() -> Iterator[Trial]:
     with rehearsed_zone("faults-cut", "flc", "10.201.13") as zone:
+        zone.lab.onebaton("rollout", "--until", "provisioned")
         yield zone
 
 
@@ -197,10 +198,9 @@ def test_killed_in_the_outage_and_run_again_at_once(cut: Trial):
     assert seen.watch.leaders_at_a_time() == []
     for address in lab.addresses("b"):
         stop_and_mask(lab, address)
-    assert "what was written since the cut is lost" in lab.onebaton(
-        "rollback", "--yes", capture=True
-    )
+    assert "every write since the cut kept" in lab.onebaton("rollback", "--yes", capture=True)
     wait_whole(lab, "a")
+    lab.require_none_lost(lab.addresses("a"), seen.traffic)
 
 
 def test_killed_in_the_outage_and_not_run_again(cut: Trial):

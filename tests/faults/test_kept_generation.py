@@ -139,7 +139,9 @@ def test_the_only_server_of_the_new_zone_is_started_again(kept: Trial):
         command.signal(signal.SIGKILL)
     written = lab.call(lab.vip, "one.template.allocate", 'NAME="after the cut"')
     lab.sh(kept.new(1), "systemctl stop opennebula")
-    assert "restore the quorum" in lab.onebaton("rollout", capture=True)
+    outcome = run(lab.command("rollout"))
+    assert outcome.status == OK, outcome.err
+    assert "restore the quorum" in outcome.err
     wait_whole(lab, "b")
     for endpoint in lab.servers().values():
         assert "after the cut" in lab.call(endpoint, "one.template.info", written)
