@@ -99,6 +99,7 @@ def test_a_stalled_run_is_killed_once_the_new_server_leads(cut: Trial):
         wait_until("writes to the new server", lambda: len(seen.traffic.acknowledged) > before + 5)
     revive_old_servers(cut)
     told(run(lab.command("rollout")), REFUSED, "has accepted writes of its own")
+    lab.call(lab.endpoint(cut.old(1)), "one.template.allocate", 'NAME="written to the old"')
     for address in lab.addresses("a"):
         stop_and_mask(lab, address)
         lab.sh(address, f"ip address flush to {lab.vips[0]}")
@@ -109,13 +110,12 @@ def test_a_stalled_run_is_killed_once_the_new_server_leads(cut: Trial):
     assert cut.vip_holders() == [cut.new(1)]
 
 
-def test_a_new_follower_is_unreachable_in_a_rollback(cut: Trial):
-    with ssh_black_holed(cut.lab, cut.new(3)):
-        outcome = run(cut.lab.command("rollback", "--yes"))
-    assert outcome.status == 0, outcome.err
-    assert f"{cut.node(3)} cannot be reached" in outcome.err
-    stop_and_mask(cut.lab, cut.new(3))
-    wait_whole(cut.lab, "a")
+def test_a_rollback_cannot_keep_the_writes_of_both_generations(cut: Trial):
+    lab = cut.lab
+    told(run(lab.command("rollback", "--yes")), REFUSED, "has accepted writes since the cut")
+    lab.onebaton("rollback", "--yes", "--discard-writes")
+    wait_whole(lab, "a")
+    assert "written to the old" in lab.call(lab.vip, "one.templatepool.info", -2, -1, -1)
 
 
 def test_a_cut_that_fails_after_the_new_server_has_led_is_not_rolled_back(cut: Trial):
@@ -133,3 +133,12 @@ def test_a_cut_that_fails_after_the_new_server_has_led_is_not_rolled_back(cut: T
     wait_whole(lab, "b")
     lab.require_none_lost(lab.addresses("b"), seen.traffic)
     assert seen.watch.leaders_at_a_time() == []
+
+
+def test_a_new_follower_is_unreachable_in_a_rollback(cut: Trial):
+    with ssh_black_holed(cut.lab, cut.new(3)):
+        outcome = run(cut.lab.command("rollback", "--yes"))
+    assert outcome.status == 0, outcome.err
+    assert f"{cut.node(3)} cannot be reached" in outcome.err
+    stop_and_mask(cut.lab, cut.new(3))
+    wait_whole(cut.lab, "a")
