@@ -4,6 +4,7 @@ Every error that a user can meet is an :class:`OnebatonError`. Only ``main`` tur
 message and an exit status.
 """
 
+import errno
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from enum import IntEnum
@@ -131,6 +132,22 @@ class InterruptedRunError(OnebatonError):
     """The operator stopped the run, or answered no."""
 
     status = Status.INTERRUPTED
+
+
+@contextmanager
+def explaining_disk_errors() -> Iterator[None]:
+    """A full, read-only or forbidden directory on this machine is no bug, wherever it is met."""
+    try:
+        yield
+    except OSError as error:
+        is_forbidden = isinstance(error, PermissionError) and error.filename
+        if not is_forbidden and error.errno not in (errno.ENOSPC, errno.EDQUOT, errno.EROFS):
+            raise
+        raise UnavailableError(
+            f"cannot use {error.filename or 'a file on this machine'}: {error.strerror}",
+            resolution="Check the permissions and the free space of the state directory (`state` "
+            "and `local` in cluster.yaml) and of TMPDIR, then run the same command again.",
+        ) from error
 
 
 @contextmanager

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from typing import NoReturn
 
 from onebaton import __version__
-from onebaton.errors import OnebatonError, Status, UsageError
+from onebaton.errors import OnebatonError, Status, UsageError, explaining_disk_errors
 
 #: By task, the first word of each command: its module in ``onebaton.commands``, and its help.
 GROUPS = {
@@ -91,7 +91,8 @@ def run() -> NoReturn:
 def main(argv: Sequence[str]) -> int:
     """Carry out a command line, without the program's own name; returns the exit status."""
     try:
-        return _carry_out(argv)
+        with explaining_disk_errors():
+            return _carry_out(argv)
     except OnebatonError as error:
         from onebaton.report.console import show_error
 

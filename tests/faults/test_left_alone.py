@@ -90,4 +90,5 @@ def test_a_state_folder_that_cannot_be_written(zone: Trial):
     containers = zone.lab.containers()
     with zone.writes() as writes, read_only(zone.lab.folder / "state"):
         zone.rollout_fails(UNAVAILABLE, "Read-only file system", "state directory")
+        assert "3 of 3 servers healthy" in zone.lab.onebaton("status", capture=True)
     zone.require_unchanged(writes, containers)

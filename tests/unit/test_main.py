@@ -1,5 +1,6 @@
 """From the words of a command to its function, and from what that does to screen and status."""
 
+import errno
 import json
 import stat
 import sys
@@ -126,6 +127,29 @@ def test_a_bug_is_one_line_and_a_file_and_shows_no_value(command, capsys, monkey
     assert "Traceback" in file.read_text()
     assert "password = " not in file.read_text().replace('password = "".join', "")
     assert stat.S_IMODE(file.stat().st_mode) == 0o600
+
+
+@pytest.mark.parametrize(
+    ("error", "status", "said"),
+    [
+        (OSError(errno.EROFS, "Read-only", "/state/keys"), 69, "cannot use /state/keys: Read-only"),
+        (OSError(errno.EACCES, "Denied", "/state/keys"), 69, "cannot use /state/keys: Denied"),
+        (OSError(errno.ENOSPC, "No space"), 69, "a file on this machine: No space"),
+        (OSError(errno.EPERM, "Not permitted"), 70, "has a bug"),
+        (OSError(errno.ENOENT, "No such file", "/state/keys"), 70, "has a bug"),
+    ],
+)
+def test_an_unusable_directory_is_no_bug(
+    command, capsys, monkeypatch, tmp_path, *, error, status, said
+):
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
+
+    def body(_options):
+        raise error
+
+    command(body)
+    assert main.main(["try"]) == status
+    assert said in capsys.readouterr().err
 
 
 def test_a_bug_is_told_where_nothing_can_be_written(command, capsys, monkeypatch, tmp_path):

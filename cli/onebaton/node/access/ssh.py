@@ -202,10 +202,10 @@ class Ssh:
                 raise self._unreachable(host, log.read_text(errors="replace"))
 
     def _learn_key(self, host: SshTarget) -> None:
-        with self._known_hosts.open("a+") as file:
-            file.seek(0)
-            if any(line.startswith(f"{_alias(host)} ") for line in file):
-                return
+        known = self._known_hosts.read_text() if self._known_hosts.exists() else ""
+        if any(line.startswith(f"{_alias(host)} ") for line in known.splitlines()):
+            return
+        with self._known_hosts.open("a") as file:
             if key := self._host_key(host.identity):
                 file.write(f"{_alias(host)} {key}\n")
 
