@@ -30,9 +30,17 @@ NETWORK = "ip -br link; ip -br -4 address; ip -4 route; nft list ruleset"
 
 
 @pytest.fixture(scope="module")
-def lab() -> Iterator[HostedLab]:
+def empty() -> Iterator[HostedLab]:
+    """The hosts before their first node."""
     with hosted_lab("hosted", "10.201.87") as made:
         yield made
+
+
+@pytest.fixture(scope="module")
+def lab(empty: HostedLab) -> HostedLab:
+    """The same hosts with a zone."""
+    empty.onebaton("bootstrap", "--version", OLD, timeout_s=900)
+    return empty
 
 
 def find_switch_port(host: str) -> str:
@@ -58,38 +66,37 @@ def connect(container: str, address: str) -> None:
     run_script(container, f"timeout 5 bash -c 'head -n 1 < /dev/tcp/{address}/22' | grep SSH")
 
 
-def test_a_filtered_mac_address_and_a_used_address_are_refused(lab: HostedLab):
+def test_a_filtered_mac_address_and_a_used_address_are_refused(empty: HostedLab):
     before, port = run_script(PLAIN, NETWORK), find_switch_port(PLAIN)
-    connect(BRIDGED, lab.hosts[PLAIN])
+    connect(BRIDGED, empty.hosts[PLAIN])
     # As a virtual switch of VMware: it knows only the machine's own MAC address.
     run(["bridge", "link", "set", "dev", port, "learning", "off", "flood", "off"])
-    run_script(PLAIN, f"ip address add {lab.addresses('a')[0]}/24 dev eth0")
+    run_script(PLAIN, f"ip address add {empty.addresses('a')[0]}/24 dev eth0")
     try:
-        refusal = refuse(lab)
+        refusal = refuse(empty)
     finally:
         run(["bridge", "link", "set", "dev", port, "learning", "on", "flood", "on"])
-        run_script(PLAIN, f"ip address del {lab.addresses('a')[0]}/24 dev eth0")
-    assert f"the address {lab.addresses('a')[0]} of node hosted-a1 is in use" in refusal
-    assert f"a new MAC address on {lab.hosts[PLAIN]} is not reachable" in refusal
+        run_script(PLAIN, f"ip address del {empty.addresses('a')[0]}/24 dev eth0")
+    assert f"the address {empty.addresses('a')[0]} of node hosted-a1 is in use" in refusal
+    assert f"a new MAC address on {empty.hosts[PLAIN]} is not reachable" in refusal
     assert run_script(PLAIN, NETWORK) == before
 
 
-def test_a_missing_mount_and_a_missing_podman_are_refused(lab: HostedLab):
+def test_a_missing_mount_and_a_missing_podman_are_refused(empty: HostedLab):
     run_script(PLAIN, f"umount {SHARED}; mv /usr/bin/podman /root")
     run_script(BRIDGED, f"umount {SHARED}; echo 'nas:/one {SHARED} nfs noauto' > /etc/fstab")
     try:
-        refusal = refuse(lab)
+        refusal = refuse(empty)
     finally:
         run_script(PLAIN, "mv /root/podman /usr/bin")
-        for host in lab.hosts:
+        for host in empty.hosts:
             run_script(host, f": > /etc/fstab; mount --bind {EXPORTS}/first {SHARED}")
     assert "`apt-get install podman`" in refusal
-    assert f"{SHARED} on {lab.hosts[PLAIN]} is not shared" in refusal
-    assert f"{SHARED} is not mounted on {lab.hosts[BRIDGED]}" in refusal
+    assert f"{SHARED} on {empty.hosts[PLAIN]} is not shared" in refusal
+    assert f"{SHARED} is not mounted on {empty.hosts[BRIDGED]}" in refusal
 
 
 def test_nodes_start_on_both_hosts(lab: HostedLab):
-    lab.onebaton("bootstrap", "--version", OLD, timeout_s=900)
     assert [*map(list_nodes, lab.hosts)] == [["hosted-a1", "hosted-a3"], ["hosted-a2"]]
 
 
