@@ -426,7 +426,13 @@ def test_a_held_server_answers_only_on_its_node(lab, port, old, new):
     assert facts.known_servers == {lab.server(new).known_as}
     assert lab.read_unit(new) == {"active"}
     assert lab.frontends.unreached(old, new, [2633]) == (2633,)
-    assert lab.frontends.unreached(new, old, [2633]) == (2633,)
+    assert lab.frontends.unreached(new, old, [22, 2634]) == (22, 2634)
+
+
+def test_the_fence_refuses_a_connection_to_an_api_before_it_leaves_the_node(lab, old, new):
+    """The target never answers, so the refusal comes from the fence."""
+    assert lab.frontends.unreached(old, lab.gone, [2633]) == (2633,)
+    assert lab.frontends.unreached(new, lab.gone, [2633]) == ()
 
 
 def test_a_heartbeat_is_refused_in_an_old_term_and_accepted_in_a_new_one(lab, port, new):

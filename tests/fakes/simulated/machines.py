@@ -504,7 +504,7 @@ class FakeFrontEnds:
     ) -> tuple[int, ...]:
         machine = self._asked("unreached", source)
         if machine.fenced:
-            return tuple(ports)
+            return tuple(port for port in ports if port != 2633)  # its fence refuses this one
         if machine.waiting is not None:
             return ()  # its own firewall refuses the connections
         if not self.reaches(source, target) or self.machines[target.name].fenced:
