@@ -119,7 +119,8 @@ def running_machine(tree: Path, disk: Path) -> Iterator[None]:
     options = "root=/dev/vda rw console=ttyS0 net.ifnames=0 mitigations=off quiet"
     argv = [
         *("qemu-system-x86_64", "-nodefaults", "-display", "none", "-m", "3072", "-smp", "2"),
-        *("-accel", "kvm", "-accel", "tcg", "-device", "virtio-rng-pci"),
+        # Not KVM: in a virtual machine, /dev/kvm may open and then fail to run the guest.
+        *("-accel", "tcg", "-device", "virtio-rng-pci"),
         *("-kernel", f"{tree}/vmlinuz", "-initrd", f"{tree}/initrd.img", "-append", options),
         *("-drive", f"file={disk},format=raw,if=virtio,cache=unsafe"),
         *("-nic", f"tap,ifname={TAP},script=no,downscript=no,model=virtio-net-pci"),
