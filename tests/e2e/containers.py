@@ -24,7 +24,9 @@ def running_containers(cluster: str = "") -> dict[str, int]:
     found = {}
     for pid in filter(str.isdecimal, os.listdir("/proc")):  # noqa: PTH208 - paths are slow
         with contextlib.suppress(OSError, ValueError):
-            if not os.readlink(f"/proc/{pid}/exe").endswith("/conmon"):  # noqa: PTH115
+            program = os.readlink(f"/proc/{pid}/exe")  # noqa: PTH115
+            # The kernel appends this when an update has replaced the file.
+            if not program.removesuffix(" (deleted)").endswith("/conmon"):
                 continue
             entry = Path("/proc", pid, "cmdline")
             words = entry.read_text().split("\0")
