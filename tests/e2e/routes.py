@@ -14,3 +14,17 @@ def route(*words: str) -> Iterator[None]:
         yield
     finally:
         run(["ip", "route", "del", *words])
+
+
+@contextlib.contextmanager
+def without_nat(subnet: str) -> Iterator[None]:
+    """Packets to the subnet keep their source address.
+
+    If the kernel filters bridged packets, podman's NAT gives them this machine's address.
+    """
+    rule = ["POSTROUTING", "--table", "nat", "--destination", subnet, "--jump", "ACCEPT"]
+    assert run(["iptables", "--wait", "--insert", *rule]).status == 0
+    try:
+        yield
+    finally:
+        run(["iptables", "--wait", "--delete", *rule])

@@ -17,7 +17,7 @@ from tests.e2e.podman_hosts import (
     switch_off,
     switch_on,
 )
-from tests.e2e.routes import route
+from tests.e2e.routes import route, without_nat
 from tests.e2e.running import Outcome, run, wait_until
 
 from onebaton import shell
@@ -251,7 +251,9 @@ def test_the_node_of_a_returning_host_yields_to_its_replacement(lab: HostedLab, 
 @pytest.mark.parametrize("host", [BRIDGED, PLAIN])
 def test_a_clone_on_a_host_answers_its_clients_and_reaches_nothing(lab: HostedLab, host):
     subnet, address, node = "10.202.1.0/28", f"{lab.net}.90", "hosted-try-a1"
-    router = {"address": address, "clients": [f"{lab.net}.1/32"], "host": lab.hosts[host]}
+    client = f"{lab.net}.91"
+    clients = [f"{lab.net}.1/32", f"{client}/32"]
+    router = {"address": address, "clients": clients, "host": lab.hosts[host]}
     section = f"clones: {json.dumps({'subnets': [subnet], 'router': router})}\nstate:"
     config, before = lab.variant("clones", ("state:", section)), run_script(host, NETWORK)
 
@@ -267,7 +269,7 @@ def test_a_clone_on_a_host_answers_its_clients_and_reaches_nothing(lab: HostedLa
     try:
         with route("unreachable", subnet):
             assert f"ip route add {subnet} via {address}" in clone("try").err
-        with route(subnet, "via", address):
+        with route(subnet, "via", address), without_nat(subnet):
             created = clone("try")
             assert (created.status, node in list_nodes(host)) == (0, True), created.err
             other = next(name for name in lab.hosts if name != host)
@@ -277,7 +279,10 @@ def test_a_clone_on_a_host_answers_its_clients_and_reaches_nothing(lab: HostedLa
             for target in (*lab.hosts.values(), f"{lab.net}.1", address, "10.202.1.1"):
                 assert not answers(node, target), target
             assert (answers(node, "10.202.1.3"), answers(other, "10.202.1.3")) == (True, False)
-            run_script(other, f"ip route del {subnet}")
+            run_script(other, f"ip address add {client}/32 dev lo")
+            run_script(other, f"ip route replace {subnet} via {address} src {client}")
+            assert answers(other, "10.202.1.3")
+            run_script(other, f"ip route del {subnet}; ip address del {client}/32 dev lo")
     finally:
         assert clone("destroy", "try", "--yes").status == 0
     assert run_script(host, NETWORK) == before
