@@ -27,6 +27,7 @@ pytestmark = pytest.mark.e2e
 BRIDGED, PLAIN = "hosted-host1", "hosted-host2"
 REFUSED = 4
 NETWORK = "ip -br link; ip -br -4 address; ip -4 route; nft list ruleset"
+IMAGES = "podman images --format '{{.Repository}}:{{.Tag}} {{.ID}}' | sort"
 
 
 @pytest.fixture(scope="module")
@@ -256,6 +257,7 @@ def test_a_clone_on_a_host_answers_its_clients_and_reaches_nothing(lab: HostedLa
     router = {"address": address, "clients": clients, "host": lab.hosts[host]}
     section = f"clones: {json.dumps({'subnets': [subnet], 'router': router})}\nstate:"
     config, before = lab.variant("clones", ("state:", section)), run_script(host, NETWORK)
+    images, nodes = run_script(host, IMAGES), running_containers(lab.name)
 
     def clone(*words: str) -> Outcome:
         return run(lab.command("clone", *words, config=config), timeout_s=900)
@@ -287,6 +289,7 @@ def test_a_clone_on_a_host_answers_its_clients_and_reaches_nothing(lab: HostedLa
         assert clone("destroy", "try", "--yes").status == 0
     assert run_script(host, NETWORK) == before
     assert "hosted-try" not in run_script(host, "podman images")
+    assert (run_script(host, IMAGES), running_containers(lab.name)) == (images, nodes)
 
 
 def test_destroy_leaves_nothing_on_the_hosts(lab: HostedLab):

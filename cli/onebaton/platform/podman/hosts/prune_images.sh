@@ -8,8 +8,13 @@ if [[ -n $kept && ($kept == "$discarded" || $discarded == '*') ]]; then
   podman image rm "$repository:latest" >/dev/null
   kept=
 fi
-used=$(podman ps --all --no-trunc --format '{{ .ImageID }}')
+list_used() { podman ps --all --no-trunc --format '{{ .ImageID }}' "$@"; }
+used=$(list_used)
+used_by_zone=$(list_used --filter "label=onebaton.cluster=${repository##*/}")
 podman images --format '{{ .Repository }} {{ .Tag }}' |
   awk -v own="$repository" '$1 == own && $2 != "latest" { print $2 }' | while read -r tag; do
-  [[ "$kept $used" == *"$tag"* ]] || podman image rm "$repository:$tag" >/dev/null
+  [[ "$kept $used_by_zone" != *"$tag"* ]] || continue
+  # A name that stayed for another zone's nodes would keep the image after those have gone.
+  names=$(podman image inspect --format '{{ len .RepoTags }}' "$repository:$tag")
+  [[ $used == *"$tag"* && $names == 1 ]] || podman image rm "$repository:$tag" >/dev/null
 done
