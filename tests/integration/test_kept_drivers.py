@@ -7,6 +7,7 @@ import pytest
 from tests.e2e.containers import run_script
 from tests.integration.frontend_lab import endpoint, found_zone, front_ends, wait_for
 
+from onebaton.errors import RefusedError
 from onebaton.model.world import Health, Member
 from onebaton.model.zone import Server
 from onebaton.node.database.mariadb import NodeDatabase
@@ -99,6 +100,18 @@ def test_without_a_leader_change_oned_gets_its_results(one, ending):
     one.wait_for_end()
     wait_for(lambda: one.sh("cat /tmp/received") == "TRANSFER SUCCESS 1 own", "the result")
     assert one.drivers.read(one.host, ending).stamps is None
+
+
+def test_a_leader_whose_spooler_has_ended_is_not_killed(one):
+    one.drivers.keep(one.host, "gone")
+    one.drivers.require_kept(one.host)
+    one.sh("systemctl kill --kill-who main --signal KILL onebaton-drivers-gone")
+    one.wait_for_end()
+    with pytest.raises(RefusedError):
+        one.drivers.require_kept(one.host)
+    with pytest.raises(RefusedError):
+        one.kill()
+    assert one.sh("systemctl is-active opennebula") == "active"
 
 
 def test_a_call_outlasts_a_downtime_that_is_longer_than_its_timeout(one):

@@ -8,14 +8,14 @@ from dataclasses import replace
 import pytest
 from tests.fakes.danger import DiedError
 from tests.fakes.desired import desired
-from tests.fakes.simulated.cluster import nobody_looks
+from tests.fakes.simulated.cluster import let_happen, nobody_looks
 from tests.fakes.simulated.commands import Commands, commands, die
-from tests.fakes.simulated.drivers import MESSAGES
+from tests.fakes.simulated.drivers import HELD_S, MESSAGES
 from tests.fakes.simulated.operations import STATES
 from tests.fakes.simulated.tool import running_zone
 from tests.simulation.test_operations import CHANGES, begin_at, each_change, make_tool, recovered
 
-from onebaton.errors import StepFailedError
+from onebaton.errors import DeadlineError, RefusedError, StepFailedError
 from onebaton.notes import open_notes
 from onebaton.operations.handover.courier import StillRunningError
 
@@ -216,3 +216,77 @@ def test_an_unreachable_node_that_was_receiving_a_disk_is_kept(zone: Commands, m
     assert cluster.machines["z-a1"] is machine
     zone.run("replace", "z-a1", "--yes", "--accept-loss", "results:z-a1")
     assert cluster.machines["z-a1"] is not machine
+
+
+def follow_call(patch, port, name: str, then) -> None:
+    call = getattr(port, name)
+    patch.setattr(port, name, lambda *args, **named: (call(*args, **named), then())[0])
+
+
+def time_out(*_arguments):
+    raise DeadlineError("timed out")
+
+
+@each_command
+def test_a_last_copy_that_outlasts_the_spooler_stops_before_the_kill(zone, monkeypatch, words):
+    cluster = zone.cluster
+    cluster.cloud.begin("backup", 500.0)
+    with monkeypatch.context() as patch:
+        follow_call(patch, cluster.drivers, "hold", lambda: cluster.clock.sleep(HELD_S + 1))
+        assert zone.run(*words) == RefusedError.status, zone.err
+    assert (cluster.leader.machine, cluster.elections) == ("z-a1", [])
+    assert zone.run(*words) == 0, zone.err
+    require_handed_over(cluster)
+
+
+@pytest.mark.parametrize("change", [*CHANGES, "rollback"])
+def test_no_server_is_stopped_for_a_leader_change_whose_spooler_is_gone(monkeypatch, change):
+    tool = make_tool("roll" if change == "roll" else "cut-over", hands_over=True)
+    cluster, run = tool.cluster, tool.roll
+    if change == "rollback":
+        tool.roll()
+        run = tool.rollback
+    leader, elections = cluster.leader, [*cluster.elections]
+    machine = cluster.machines[leader.machine]
+    cluster.cloud.begin("backup", 500.0)
+    with monkeypatch.context() as patch:
+        last_call = (
+            (cluster.drivers, "keep") if change == "roll" else (cluster.standby, "arm_auto_restart")
+        )
+        follow_call(patch, *last_call, lambda: cluster.drivers.crash(machine))
+        with pytest.raises(RefusedError):
+            run()
+    assert (cluster.leader is leader, cluster.elections) == (True, elections)
+    run()
+    require_handed_over(cluster)
+
+
+def test_a_cut_whose_spooler_ends_at_the_last_moment_is_rolled_back_around_its_leader():
+    tool = make_tool("cut-over", hands_over=True)
+    cluster, leader = tool.cluster, tool.cluster.leader
+    machine = cluster.machines[leader.machine]
+    let_happen(cluster, f"before freeze {leader.machine}", lambda: cluster.drivers.crash(machine))
+    with pytest.raises(StepFailedError, match="was rolled back"):
+        tool.roll()
+    assert cluster.raft.oneds[leader.machine] is leader
+
+
+def test_a_spooler_that_may_or_may_not_have_started_stops_the_command(zone, monkeypatch):
+    monkeypatch.setattr(zone.cluster.drivers, "keep", time_out)
+    monkeypatch.setattr(zone.cluster.drivers, "cancel", time_out)
+    assert (zone.run("switchover"), zone.cluster.elections) == (RefusedError.status, [])
+    assert zone.run("switchover", "--interrupt-operations") == 0, zone.err
+
+
+@pytest.mark.parametrize("unknown", ["machine", "listing"])
+def test_a_node_on_which_a_backup_may_still_run_is_kept(zone: Commands, monkeypatch, unknown):
+    cluster, machine = zone.cluster, zone.cluster.machines["z-a1"]
+    cluster.cloud.begin("increment", HOURS)
+    assert zone.run("replace", "z-a1", "--yes") == STILL_RUNNING
+    if unknown == "machine":
+        machine.reachable = False
+    else:
+        zone.store.delete("kept-drivers.json")
+        monkeypatch.setattr(cluster.drivers, "list_running", time_out)
+    assert zone.run("replace", "z-a1", "--yes") == RefusedError.status, zone.err
+    assert (cluster.machines["z-a1"] is machine, "results:z-a1" in zone.err) == (True, True)

@@ -27,7 +27,6 @@ from onebaton.cutover.single import remove_change_log
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError, UnavailableError
 from onebaton.model.world import World
 from onebaton.rollout.steps.proof import leads
-from onebaton.rollout.steps.quiet import PostponedError
 from onebaton.rollout.steps.step import require_leads
 
 
@@ -70,7 +69,7 @@ class Cut:
             )
             try:
                 recheck()
-            except PostponedError:
+            except OnebatonError:
                 on_each(self.old.hosts, self.ctx.auto_restart.cancel_auto_restart)
                 raise
             self.method.prepare_election()

@@ -4,7 +4,7 @@ import contextlib
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 
-from onebaton.errors import OnebatonError
+from onebaton.errors import OnebatonError, RefusedError
 from onebaton.model.node import SshTarget
 from onebaton.model.world import Member, World
 from onebaton.operations.handover import limits
@@ -38,8 +38,10 @@ class DowntimeGuard(OperationGuard):
     #: The keys of the operations that a former leader has left: they never end by themselves.
     _stranded: set[str] | None = field(default=None, init=False)
     _examined: dict[SshTarget, Examination] = field(default_factory=dict, init=False)
-    #: The machine whose drivers are kept, as long as their results still reach ``oned``.
-    _unheld: SshTarget | None = field(default=None, init=False)
+    #: The machine whose drivers are kept.
+    _kept: SshTarget | None = field(default=None, init=False)
+    #: Their results no longer reach ``oned``.
+    _is_held: bool = field(default=False, init=False)
     _has_seen_operations: bool = field(default=False, init=False)
 
     def deliver(self, world: World) -> None:
@@ -51,7 +53,7 @@ class DowntimeGuard(OperationGuard):
         try:
             text = self._describe(leader, successor)
         except OnebatonError as error:
-            self.is_blind = True
+            self.is_blind = self._has_seen_operations = True
             return f"not known ({error.message})"
         self.is_blind = False
         return text
@@ -84,7 +86,10 @@ class DowntimeGuard(OperationGuard):
         def look() -> bool:
             nonlocal until
             until = until or self.clock.monotonic() + LAST_WAIT_S * self.deadline_factor
-            return self._wait(world, successor, until)
+            has_waited = self._wait(world, successor, until)
+            if self._kept is not None:
+                self.courier.drivers.require_kept(self._kept)
+            return has_waited
 
         # If these calls fail, timers on the leader do the same.
         try:
@@ -101,21 +106,38 @@ class DowntimeGuard(OperationGuard):
                 self.operations.resume(leader)
 
     def hold_results(self) -> bool:
-        if self._unheld is None or not self._has_seen_operations:
+        if self._kept is None or self._is_held or not self._has_seen_operations:
             return False
-        self.courier.drivers.hold(self._unheld)
-        self._unheld = None
+        self.courier.drivers.hold(self._kept)
+        self._is_held = True
         return True
 
     def _keep(self, leader: Member) -> None:
-        self._unheld, self._has_seen_operations = None, False
+        """Keep the drivers. If that is impossible, their operations are waited for instead."""
+        self._kept, self._is_held, self._has_seen_operations = None, False, False
         try:
             if not self._examine(leader).obstacle:
                 self.courier.keep(leader)
-                self._unheld = leader.host
+                self._kept = leader.host
         except OnebatonError as error:
             self._examined[leader.host] = Examination(error.message)
             self.reporter.warn(f"running operations are not handed over: {error.summary}")
+        if self._kept is None:
+            self._cancel_spooler(leader)
+
+    def _cancel_spooler(self, leader: Member) -> None:
+        """End the spooler that a failed start, or a killed run, may have left."""
+        try:
+            self.courier.drivers.cancel(leader.host)
+        except OnebatonError as error:
+            if not self.may_interrupt:
+                raise RefusedError(
+                    f"the state of the drivers on {leader.host.name} is not known",
+                    details=[error.summary, "the leader has not changed"],
+                    resolution="Run the same command again. In an emergency, to abort running "
+                    "operations: onebaton switchover --interrupt-operations",
+                ) from error
+            self.reporter.warn(f"the state of the drivers is not known: {error.message}")
 
     def _pause(self, leader: Member) -> None:
         """A broken leader has to be replaceable, if its operator decides so."""

@@ -10,6 +10,7 @@ from tests.fakes.danger import insist
 from tests.fakes.simulated.machines import FakeMachine, find_machine
 from tests.fakes.simulated.operations import STATES, Request
 
+from onebaton.errors import RefusedError
 from onebaton.operations.handover.model import Examination, Spool, Stamp
 from onebaton.operations.handover.protocol import parse_results
 
@@ -17,6 +18,8 @@ if TYPE_CHECKING:
     from tests.fakes.simulated.cluster import SimulatedCluster
 
 UNKNOWN_DRIVERS = Examination("its drivers are of an unknown kind")
+#: A spooler that holds the results cancels itself after this time.
+HELD_S = 60.0
 #: The driver and the message of each kind of request.
 MESSAGES = {
     **dict.fromkeys(("prolog", "epilog"), "tm\tTRANSFER"),
@@ -34,6 +37,7 @@ class Spooler:
     machine: FakeMachine
     tenure: tuple
     is_armed: bool = True
+    expires_at: float = float("inf")
     stamps: dict | None = None
     requests: list[Request] = field(default_factory=list)
     lines: list[str] = field(default_factory=list)
@@ -48,6 +52,15 @@ class SimulatedDrivers:
     spoolers: dict[str, Spooler] = field(default_factory=dict)
     marks: dict[tuple, set[str]] = field(default_factory=dict)
     is_deaf: bool = False
+    #: The machines on which a leader change counts on a spooler.
+    expected: set[str] = field(default_factory=set)
+
+    def commit(self, host, drain_s: float) -> None:
+        """Refuse as ``cut_off.sh`` does."""
+        is_expected = host.name in self.expected
+        self.expected.discard(host.name)
+        if is_expected and drain_s and self._reach(host).active:
+            self.require_kept(host)
 
     def outlive(self, machine: FakeMachine) -> None:
         """Its ``oned`` is being stopped."""
@@ -62,6 +75,7 @@ class SimulatedDrivers:
 
     def tick(self, now: float) -> None:
         for spooler in self.spoolers.values():
+            spooler.is_armed &= now < spooler.expires_at
             if not any(spooler.machine is one for one in self.cluster.machines.values()):
                 self.crash(spooler.machine)
             for request in [r for r in spooler.requests if now >= r.ends_at]:
@@ -100,11 +114,19 @@ class SimulatedDrivers:
     def keep(self, host, spool):
         self.cancel(host)
         self.spoolers[spool] = Spooler(self._reach(host), self.cluster.cloud.tenure)
+        self.expected.add(host.name)
+
+    def require_kept(self, host):
+        if not any(spooler.is_armed for spooler in self._list_on(self._reach(host))):
+            raise RefusedError(f"the spooler on {host.name} is gone")
 
     def hold(self, host):
-        self._reach(host)
+        self.require_kept(host)
+        for spooler in self._list_on(self._reach(host)):
+            spooler.expires_at = self.cluster.clock.now() + HELD_S
 
     def cancel(self, host):
+        self.expected.discard(host.name)
         for spooler in self._list_on(self._reach(host)):
             spooler.is_armed = False
 

@@ -214,6 +214,7 @@ class SimulatedFrontEnds(FakeFrontEnds):
 
     def cut_off_leader(self, host: SshTarget, *, drain_s: float) -> None:
         with self._cluster.change(f"cut_off_leader {host.name}", after_s=0.3):
+            self._cluster.drivers.commit(host, drain_s)
             oned = self._cluster.raft.oneds.get(host.name)
             if oned is not None and oned.state is RaftState.LEADER:
                 self._cluster.raft.replicate(oned)  # what is in flight, while it drains
@@ -228,6 +229,7 @@ class SimulatedFrontEnds(FakeFrontEnds):
                 if oned is not None and oned.state is RaftState.LEADER:
                     self._cluster.raft.replicate(oned)
                 try:
+                    self._cluster.drivers.commit(host, drain_s if host == leader else 0.0)
                     super().freeze(host, [], drain_s=drain_s)
                 except OnebatonError as error:
                     errors.append(error)

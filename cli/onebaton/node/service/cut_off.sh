@@ -15,6 +15,7 @@
 #
 # If a spooler keeps the drivers, oned gets no further result from the start, and is killed only
 # when it has stored those that it has read, and has sent the requests that it has accepted.
+# A leader change that counts on a spooler is refused without one, and leaves oned running.
 #
 # The rules use TCP flags, because not every machine tracks connections: the last packet of a
 # request has PSH, a mere acknowledgement has not.
@@ -25,6 +26,8 @@
 : "${servers?}"
 # The function that ends oned.
 : "${ending:?}"
+# yes: a planned leader change. Any other server is stopped whatever became of a spooler.
+: "${changes_leader:?}"
 source unit.sh
 source spooler.sh
 
@@ -62,7 +65,14 @@ end_before_election() {
   end_at_once
 }
 
-tell_spooler commit || true
+is_spooler_expected=no
+if [ -e $spooler_expected ]; then
+  is_spooler_expected=$changes_leader
+  rm -f $spooler_expected
+fi
+needs_spooler() { [ "$is_spooler_expected" = yes ] && [ -n "$(oned_processes)" ]; }
+
+if ! tell_spooler commit && needs_spooler; then refuse_without_spooler; fi
 mask_unit
 trap remove_block EXIT
 remove_block
@@ -88,5 +98,10 @@ for try in $(seq "$looks"); do
   fi
   sleep "$pause_s"
 done
-tell_spooler kill || true
+# A committed spooler that is only slow still holds the drivers, whoever kills oned.
+if ! tell_spooler kill && has_no_armed_spooler && needs_spooler; then
+  if retired; then systemctl enable --quiet "$unit"; fi
+  unmask_unit
+  refuse_without_spooler
+fi
 "$ending"

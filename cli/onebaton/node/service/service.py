@@ -6,7 +6,13 @@ from collections.abc import Callable, Mapping, Sequence
 from onebaton import shell
 from onebaton.concurrency.parallel import on_each
 from onebaton.concurrency.waiting import Pending, wait_for
-from onebaton.errors import DeadlineError, OnebatonError, StepFailedError, UnavailableError
+from onebaton.errors import (
+    DeadlineError,
+    OnebatonError,
+    RefusedError,
+    StepFailedError,
+    UnavailableError,
+)
 from onebaton.model.facts import WaitingState
 from onebaton.model.node import SshTarget
 from onebaton.model.zone import Server
@@ -193,16 +199,24 @@ class OnedService(NodeAdapter):
     def stop(self, host: SshTarget, *, mask: bool, timeout_s: float) -> None:
         self.reporter.progress(f"waiting for oned on {host.name} to stop")
         if mask:
-            self.cut_off_leader(host, drain_s=DRAIN_S)
+            self._cut_off(host, DRAIN_S, "end_before_election", changes_leader=False)
         else:
             sigterm_s = f"{max(timeout_s - SIGKILL_RESERVE_S, timeout_s / 2):.0f}"
             script = self._script("node/service/stop.sh", sigterm_s=sigterm_s)
             self.ssh.run(host, script, timeout_s=timeout_s, what="stopping oned")
 
     def cut_off_leader(self, host: SshTarget, *, drain_s: float) -> None:
-        self._cut_off(host, drain_s, "end_before_election")
+        # Without a drain, a server is fenced: nothing may keep it running.
+        self._cut_off(host, drain_s, "end_before_election", changes_leader=drain_s > 0)
 
-    def _cut_off(self, host: SshTarget, drain_s: float, ending: str, *servers: SshTarget) -> None:
+    def _cut_off(
+        self,
+        host: SshTarget,
+        drain_s: float,
+        ending: str,
+        *servers: SshTarget,
+        changes_leader: bool,
+    ) -> None:
         poll_s = 0.02  # one poll for unanswered requests, with the pause after it
         script = self._script(
             "node/service/cut_off.sh",
@@ -210,6 +224,7 @@ class OnedService(NodeAdapter):
             drain_polls=f"{drain_s / poll_s:.0f}",
             pause_s=poll_s / 2,
             ending=ending,
+            changes_leader="yes" if changes_leader else "no",
             servers=" ".join(server.address for server in servers),
         )
         self.ssh.run(host, script, timeout_s=5 * drain_s + SHORT_TIMEOUT_S, what="stopping oned")
@@ -229,11 +244,13 @@ class OnedService(NodeAdapter):
                 self._run(host, follower, "stopping oned", stdin=wait_for_leader)
                 return
             try:
-                self._cut_off(host, drain_s, "end_in_outage", leader, *others)
+                self._cut_off(host, drain_s, "end_in_outage", leader, *others, changes_leader=True)
             finally:
                 leader_ended.set()
 
         outcomes = on_each([leader, *others], end)
+        if isinstance(refusal := outcomes[leader], RefusedError):
+            raise refusal
         failed = {host.name: error for host, error in outcomes.items() if error is not None}
         if not failed:
             return

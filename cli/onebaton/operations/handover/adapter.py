@@ -41,6 +41,10 @@ class SshDrivers(NodeAdapter, Drivers):
         script = self._script("operations/handover/keep.sh", id=spool)
         self._ask(host, script, "keeping oned's drivers", packed.getvalue())
 
+    def require_kept(self, host: SshTarget) -> None:
+        script = self._script("operations/handover/tell.sh", command="check")
+        self._ask(host, script, "checking the drivers' spooler")
+
     def hold(self, host: SshTarget) -> None:
         script = self._script("operations/handover/tell.sh", command="hold")
         self._ask(host, script, "holding the drivers' results")

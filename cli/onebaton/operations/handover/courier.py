@@ -7,7 +7,13 @@ from secrets import token_hex
 
 from onebaton.concurrency.parallel import on_each
 from onebaton.config.inventory import is_accepted
-from onebaton.errors import DeadlineError, InterruptedRunError, OnebatonError, RefusedError
+from onebaton.errors import (
+    DeadlineError,
+    InterruptedRunError,
+    OnebatonError,
+    RefusedError,
+    UnavailableError,
+)
 from onebaton.localfiles.mover import Mover
 from onebaton.model.losses import offer_losses
 from onebaton.model.node import Node, NodeState, SshTarget
@@ -229,28 +235,31 @@ class Courier:
         self.finish(hosts=hosts)
         for kept in self.list_kept():
             if any(n.host == kept.host and n.state is not NodeState.VANISHED for n in nodes):
-                self._require_no_arrivals(kept)
+                self._require_dispensable(kept, is_running=kept.host in hosts)
         for host, spools in on_each(hosts, self.drivers.list_running).items():
-            if not isinstance(spools, OnebatonError) and spools:
+            if isinstance(spools, UnavailableError):
+                continue  # a lost machine is judged by the record, which precedes every spooler
+            if isinstance(spools, OnebatonError):
+                raise _refuse_unread(host, f"may run a former leader's drivers: {spools.message}")
+            if spools:
                 raise RefusedError(
                     f"{host.name} is not destroyed: a former leader's drivers still work there",
                     resolution=f"Wait until its unit onebaton-drivers-{spools[0]} has ended, then "
                     "run the same command again.",
                 )
 
-    def _require_no_arrivals(self, kept: KeptDrivers) -> None:
-        """Until its result is delivered, the database does not place a disk on that machine."""
+    def _require_dispensable(self, kept: KeptDrivers, *, is_running: bool) -> None:
+        """Refuse unless the leader shows that no operation depends on this unread machine.
+
+        Until its result is delivered, the database does not place a disk on that machine.
+        """
         if (run := self.find_run()) is None or (leader := run.observe().leader) is None:
-            return
-        own = filter(kept.may_have, self.operations.list_running(leader))
+            raise _refuse_unread(kept.host, "no leader tells which operations it has kept")
+        own = [*filter(kept.may_have, self.operations.list_running(leader))]
         if vms := [op for op in own if isinstance(op, VmOperation) and op.moves_to_front_end]:
-            name = kept.host.name
-            raise RefusedError(
-                f"{name} cannot be read, and may have the only copy of {name_some(vms)}",
-                resolution=f"Start {name}, and run `onebaton recover`. To destroy it all the same, "
-                f"add: {offer_losses([f'results:{name}'])}",
-                losses=[f"results:{name}"],
-            )
+            raise _refuse_unread(kept.host, f"may have the only copy of {name_some(vms)}")
+        if own and is_running:
+            raise _refuse_unread(kept.host, f"its drivers may still work on {name_some(own)}")
 
     def describe(self) -> Iterator[OperationRow]:
         """What is left, as the machines have it now. It changes nothing."""
@@ -259,6 +268,16 @@ class Courier:
             with contextlib.suppress(OnebatonError):
                 spool = self.drivers.read(kept.host, kept.id)
             yield from _list_rows(kept, spool)
+
+
+def _refuse_unread(host: SshTarget, risk: str) -> RefusedError:
+    losses = [f"results:{host.name}"]
+    return RefusedError(
+        f"{host.name} cannot be read, and {risk}",
+        resolution=f"Start or repair {host.name}, and run `onebaton recover`. To destroy it all "
+        f"the same, add: {offer_losses(losses)}",
+        losses=losses,
+    )
 
 
 def _list_rows(kept: KeptDrivers, spool: Spool | None) -> Iterator[OperationRow]:

@@ -11,15 +11,22 @@ for driver in $drivers; do
   grep -q -s '^OpenNebulaDriv' "/proc/${driver#*:}"/task/*/comm ||
     echo "obstacle=its driver one_${driver%:*} is of an unknown kind"
 done
-if [ -n "$drivers" ] && runuser -u oneadmin -- \
-  grep -q -z -i -E '^(ONE_XMLRPC=|ONEAPI_PROTOCOL=grpc)' "/proc/${drivers##*:}/environ"; then
-  echo "obstacle=ONE_XMLRPC or ONEAPI_PROTOCOL ties its drivers to one endpoint"
+if [ -n "$drivers" ]; then
+  case $(runuser -u oneadmin -- \
+    grep -c -z -i -E '^(ONE_XMLRPC=|ONEAPI_PROTOCOL=grpc)' "/proc/${drivers##*:}/environ" || true) in
+    0) ;;
+    '') echo "obstacle=the environment of its drivers cannot be read";;
+    *) echo "obstacle=ONE_XMLRPC or ONEAPI_PROTOCOL ties its drivers to one endpoint";;
+  esac
 fi
 endpoint=/var/lib/one/.one/one_endpoint
 if [ -e $endpoint ] && [ ! $endpoint -ef /run/onebaton-relay/endpoint ]; then
   echo "obstacle=$endpoint ties its drivers to one endpoint"
 fi
 name=$(hostname_setting /etc/one/oned.conf)
-for address in $(timeout 5 getent ahostsv4 "${name:-$HOSTNAME}" | cut -d ' ' -f 1); do
+addresses=$(timeout 5 getent ahostsv4 "${name:-$HOSTNAME}" | cut -d ' ' -f 1) || true
+# Another name than the machine's own may lead the hypervisors there, if it is not resolved here.
+if [[ -z $addresses && ${name:-$HOSTNAME} != "$HOSTNAME" ]]; then echo "is_at_vip=yes"; fi
+for address in $addresses; do
   [[ " $vips " != *" $address "* ]] || echo "is_at_vip=yes"
 done

@@ -10,7 +10,7 @@ files=$(mktemp -d)
 trap 'rm -r "$files"' EXIT
 tar -x -m -f - -C "$files"
 give_up() {
-  tell_spooler cancel || true
+  cancel_spooler || true
   fail drivers-not-kept "$1 on {host} did not start" "Read \`journalctl -u 'onebaton-*'\` there."
 }
 wait_until() {
@@ -22,8 +22,9 @@ wait_until() {
 }
 
 # That of a killed run.
-tell_spooler cancel || true
+cancel_spooler || true
 wait_until has_no_armed_spooler || give_up "the spooler"
+[ -n "$drivers" ] || give_up "the spooler"
 
 install -d -m 0700 "/var/lib/onebaton/drivers/$id" "/run/$unit"
 cp "$files"/* "/run/$unit"
@@ -51,3 +52,4 @@ start_relay() {
 }
 wait_until start_relay || give_up "the relay"
 read -r -t $((20 * ${DEADLINE_FACTOR:-1})) -u "$ready" || give_up "the spooler"
+touch $spooler_expected

@@ -14,13 +14,19 @@ class Drivers(Protocol):
     def examine(self, host: SshTarget) -> Examination: ...
 
     def keep(self, host: SshTarget, spool: str) -> None:
-        """If its ``oned`` is stopped soon, the drivers go on, and their results are spooled."""
+        """If its ``oned`` is stopped soon, the drivers go on, and their results are spooled.
+
+        Until :meth:`cancel`, the machine refuses a leader change if the spooler has ended.
+        """
+
+    def require_kept(self, host: SshTarget) -> None:
+        """Raise RefusedError unless the spooler answers; so does :meth:`hold`."""
 
     def hold(self, host: SshTarget) -> None:
         """Keep results from ``oned`` already, so that no further operation ends under it."""
 
     def cancel(self, host: SshTarget) -> None:
-        """Undo both, unless ``oned`` is being stopped."""
+        """Undo :meth:`keep` and :meth:`hold`, unless ``oned`` is being stopped."""
 
     # On a former leader
 

@@ -3,6 +3,7 @@
 #
 # While oned runs, it answers commands in the FIFO "commands":
 #
+#   check   only answer
 #   hold    stop the drivers, so that oned gets no further result
 #   commit  the same, right before the kill; it cannot be cancelled
 #   kill    kill oned at a moment when it has stored all results, and sent all requests
@@ -58,6 +59,7 @@ class Spooler
       @is_committed ||= command == 'commit'
       @answers.syswrite("#{command}\n")
     end
+    warn 'cancelled, because no command came in time' if @deadline.between?(1, Processes.now)
   ensure
     File.unlink('commands')
   end

@@ -30,7 +30,7 @@ class OperationGuard:
 
         What can be paused is paused during the block, and awaited operations get a short time.
         The block gets a function that looks again, and returns whether it had to wait.
-        Both raise PostponedError.
+        Both raise PostponedError, or RefusedError if the drivers are no longer kept.
         """
         return nullcontext(lambda: False)
 
