@@ -94,15 +94,14 @@ class Plan:
     def rest_of(self, previous: "Plan") -> bool:
         """Whether the steps are those of ``previous`` without its first.
 
-        Right after a cut-over, seeds are not compared: a copy that could not be completed in it is
-        seeded again, which is harmless. Nothing is compared before or after an urgent step.
+        The seeds that follow a cut-over are not compared: only the cut shows which copies it could
+        complete, and to seed the others again is harmless. Nothing is compared before or after an
+        urgent step.
         """
         if self.is_urgent or previous.is_urgent:
             return True
-        left = previous.steps[1:]
-        if previous.steps and previous.steps[0].restarts_zone:
-            return _without_seeds(self.steps) == _without_seeds(left)
-        return self.steps == left
+        steps = (*previous.steps[:1], *self.steps)
+        return _without_seeds_after_cut(steps) == _without_seeds_after_cut(previous.steps)
 
     def __iter__(self) -> Iterator[Transition]:
         return iter(self.transitions)
@@ -111,8 +110,13 @@ class Plan:
         return len(self.transitions)
 
 
-def _without_seeds(steps: tuple[Step, ...]) -> tuple[Step, ...]:
-    return tuple(step for step in steps if not isinstance(step, Seed))
+def _without_seeds_after_cut(steps: tuple[Step, ...]) -> list[Step]:
+    kept, is_cut = [], False
+    for step in steps:
+        is_cut |= step.restarts_zone
+        if not (is_cut and isinstance(step, Seed)):
+            kept.append(step)
+    return kept
 
 
 #: A step and its reason.
