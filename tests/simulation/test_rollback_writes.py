@@ -1,6 +1,7 @@
 """A rollback keeps the writes since the cut, or says why it cannot. Clients write throughout."""
 
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 from tests.fakes.simulated.cluster import TRAFFIC, SimulatedCluster, let_die, let_happen
@@ -19,10 +20,12 @@ from tests.fakes.simulated.cutover import (
 from tests.fakes.simulated.reversal import UNSUPPORTED
 from tests.fakes.simulated.tool import Tool
 
+from onebaton.context import Context
 from onebaton.errors import RefusedError, StepFailedError, UnavailableError
 from onebaton.model.cutover import CutoverState
 from onebaton.model.finding import BlockedError
 from onebaton.model.losses import AcceptedLosses
+from onebaton.node.cutover.repair import Repaired, Row
 from onebaton.node.service.service import HELD_S
 from onebaton.rollback.refusals import unknown_releases
 
@@ -293,3 +296,24 @@ def test_the_new_generation_is_not_restarted_beside_an_old_server_that_was_start
     with pytest.raises(RefusedError, match="z-a1 was started"):
         Tool(cluster, GOAL).rollback()
     assert cluster.raft.oneds.keys() == {"z-a1"}
+
+
+@pytest.mark.parametrize("fails", [False, True])
+def test_wrong_quota_counters_are_corrected_on_the_way_or_named(cluster, monkeypatch, fails):
+    counter = "User 2 quotas: RUNNING_VMS_USED has 2 is 1"
+    cluster.reversal.wrong = [counter, "VNet 0 has 1 used leases, but it is actually 0"]
+
+    def repair(_host, only):
+        assert {*only} == {Row("user_quotas", "user_oid", 2)}
+        if fails:
+            raise StepFailedError("fsck has crashed")
+        for name in new_names(cluster):
+            cluster.machines[name].database.tables["user_quotas"] = {"2": "right"}
+        return Repaired((counter,), ())
+
+    monkeypatch.setattr(Context, "repairer", SimpleNamespace(repair=repair))
+    (tool := Tool(cluster, GOAL)).rollback()
+    assert_served_by_the_old(cluster)
+    assert cluster.leader.database.tables.get("user_quotas") == (None if fails else {"2": "right"})
+    (note,) = (note for note in tool.report.notes if counter in note)
+    assert ("not corrected" in note) == fails

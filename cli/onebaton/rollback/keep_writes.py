@@ -28,6 +28,7 @@ from onebaton.rollback.held import HeldServers
 from onebaton.rollback.methods import Method, Switch, remove_new_rules
 from onebaton.rollback.model import Sides
 from onebaton.rollback.ports import Conversion, Reversal
+from onebaton.rollback.quotas import Repair, correct_quotas
 from onebaton.rollback.undo import undo
 from onebaton.rollout.steps.files import FileHandOver
 from onebaton.rollout.steps.step import StepContext
@@ -51,6 +52,7 @@ class KeepWrites(Method):
     reversal: Reversal
     #: Refuses if the old servers lack something. Users may have added it during the proofs.
     require_cloud: Callable[[World, CutoverRecord], object]
+    repair: Repair
 
     @contextmanager
     def switching(self, switch: Switch) -> Iterator[Sequence[str]]:
@@ -59,6 +61,7 @@ class KeepWrites(Method):
         with ExitStack() as afterwards:
             conversion = afterwards.enter_context(self.reversal.convert(switch.sides))
             notes = [*conversion.prepare()]
+            notes += correct_quotas(switch, conversion.list_inherited_errors(), self.repair)
             self.require_cloud(switch.world, switch.record)
             files = _copy_files_back(switch)
             conversion.follow(source, timeout_s=ctx.timeouts.catch_up_s)

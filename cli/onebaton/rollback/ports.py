@@ -19,6 +19,9 @@ class Conversion(Protocol):
     def prepare(self) -> Sequence[str]:
         """Create, fill and prove the copies; returns the declared differences, a sentence each."""
 
+    def list_inherited_errors(self) -> Sequence[str]:
+        """What ``fsck`` has found in :meth:`prepare`, both in the copy and in the new database."""
+
     def follow(self, source: SshTarget, *, timeout_s: float) -> None:
         """Convert what was written meanwhile."""
 

@@ -1,6 +1,6 @@
 """``rollback``: the old generation of a cut-over serves again."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from functools import partial
 
 from onebaton.concurrency.parallel import in_background
@@ -9,7 +9,9 @@ from onebaton.errors import RefusedError
 from onebaton.hypervisors.record import Records
 from onebaton.model.cutover import CutoverRecord, CutoverState, RollbackMethod
 from onebaton.model.finding import Finding
+from onebaton.model.node import SshTarget
 from onebaton.model.world import World
+from onebaton.node.cutover.repair import Repaired, Row
 from onebaton.node.database.mariadb import ClientEndedError, SqlError
 from onebaton.operations.record import RecoveryRecord
 from onebaton.review.use import RollbackGuard
@@ -173,7 +175,9 @@ def _choose_method(
         reasons = _explain_discarding(context, world, record)
         kind = RollbackMethod.DISCARD if reasons else RollbackMethod.KEEP
     if kind is RollbackMethod.KEEP:
-        return KeepWrites(context.reversal, partial(old_servers.require_cloud, context))
+        return KeepWrites(
+            context.reversal, partial(old_servers.require_cloud, context), partial(_repair, context)
+        )
     if kind is RollbackMethod.RESTART:
         return Method()
     retry_command = context.options.command_line(command)
@@ -186,6 +190,10 @@ def _choose_method(
         for line in (*lost, *losses.describe_differences(found)):
             context.reporter.note(line)
     return DiscardWrites(context.reversal, retry_command)
+
+
+def _repair(context: Context, host: SshTarget, rows: Collection[Row]) -> Repaired:
+    return context.repairer.repair(host, rows)
 
 
 def _explain_discarding(context: Context, world: World, record: CutoverRecord) -> Sequence[str]:

@@ -51,6 +51,7 @@ class FakeReversal:
     """Each change may be the tool's last.
 
     :ivar general: obstacles besides those in rows.
+    :ivar wrong: what fsck finds in the databases of both generations.
     :ivar failing: changes that fail, such as ``activate z-a2``.
     :ivar dumps: by machine and path.
     """
@@ -58,6 +59,7 @@ class FakeReversal:
     def __init__(self, cluster: "SimulatedCluster") -> None:
         self.cluster = cluster
         self.general: list[Finding] = []
+        self.wrong: list[str] = []
         self.failing: set[str] = set()
         self.without_nftables: set[str] = set()
         self.originals: dict[str, tuple[str, FakeDatabase]] = {}
@@ -134,6 +136,9 @@ class FakeConversion:
         self.follow(self.sides.new[0])
         with self.port.change("prove", 3.0):
             return ("proved",)
+
+    def list_inherited_errors(self) -> Sequence[str]:
+        return self.port.wrong
 
     def follow(self, source: SshTarget, **_: float) -> None:
         is_last = self.port.cluster.cutover_note.load().state is CutoverState.ROLLING_BACK

@@ -36,6 +36,7 @@ class SshConversion:
         #: Written since the activation.
         self._tables: set[str] = set()
         self._copied: tuple[str, bytes] | None = None
+        self._inherited: Sequence[str] = ()
 
     @cached_property
     def _copies(self) -> OldDatabases:
@@ -86,7 +87,7 @@ class SshConversion:
                 snapshot.close()
                 self.follow(source, timeout_s=ONEDB_TIMEOUT_S)
 
-            errors = proof.run_fsck(catch_up)
+            errors, self._inherited = proof.run_fsck(catch_up)
             differing, declared = round_trip.result()
         refuse_obstacles(differing or errors or unreadable.result())
         proved = DetailNote(
@@ -94,6 +95,9 @@ class SshConversion:
             f"finds nothing new, and the old oned reads {plural(len(calls), 'changed object')}"
         )
         return (proved, *emptied, *declared)
+
+    def list_inherited_errors(self) -> Sequence[str]:
+        return self._inherited
 
     def _list_calls(self) -> Iterator[tuple[str, str]]:
         """A snapshot may fall between the deletion of an object and that of its parts."""

@@ -38,6 +38,9 @@ _INFO = {
     "user_quotas": "user.info",
     "group_quotas": "group.info",
 }
+#: In a finding: the values of a counter, which change while users work, and the empty list of
+#: clusters by which later releases name the global quota.
+_INCIDENTAL = re.compile(r" has -?[\d.]+ is -?[\d.]+$| \(clusters:? \)")
 _REPORT = "Delete the object, or roll back with --discard-writes. Please report this as a bug."
 
 
@@ -105,10 +108,15 @@ class Proof:
             for pairs in read_pairs(migrated, new.reader, new.tables[name], keys):
                 yield from (pair for pair in pairs if not self.chain.drops(pair.row))
 
-    def run_fsck(self, catch_up: Callable[[], None]) -> list[Finding]:
-        """What the old ``fsck`` finds each time, and neither generation's own database has."""
+    def run_fsck(self, catch_up: Callable[[], None]) -> tuple[list[Finding], list[str]]:
+        """Run the old ``fsck`` on the converted database.
+
+        :returns: what it finds each time, and neither generation's own database has; and what it
+            finds that the new database has too.
+        """
         machines, (old, new) = self.machines, (self.sides.old[0], self.sides.new[0])
         left: dict[str, str] | None = None
+        inherited: list[str] = []
         for own in (new, old, *[new] * (FSCK_ROUNDS - 2)):
             machines.reporter.progress(f"running the old onedb fsck on {old.name}")
             script = machines.script("rollback/databases/trial_fsck.sh")
@@ -117,15 +125,18 @@ class Proof:
             )
             if onedb_output.count_errors(run) is None:
                 evidence = " ".join(run.lines[:SHOWN_LINES])
-                return [Finding("fsck", "the old onedb fsck does not finish", evidence, _REPORT)]
+                what = "the old onedb fsck does not finish"
+                return [Finding("fsck", what, evidence, _REPORT)], []
             left = {key: line for key, line in _by_subject(run).items() if not left or key in left}
             known = self._run_own_fsck(own) if left else {}
+            if own == new:
+                inherited += (line for key, line in left.items() if key in known)
             if not (left := {key: line for key, line in left.items() if key not in known}):
-                return []
+                return [], inherited
             catch_up()
         remedy = "Run `onebaton fsck --repair`. If it stays, correct or delete the object."
         what = "the old onedb fsck finds an error that only the converted database has"
-        return [Finding("fsck", what, line, remedy) for line in (left or {}).values()]
+        return [Finding("fsck", what, line, remedy) for line in (left or {}).values()], inherited
 
     def _run_own_fsck(self, host: SshTarget) -> dict[str, str]:
         self.machines.reporter.progress(f"running onedb fsck on the own database of {host.name}")
@@ -166,6 +177,6 @@ def _encode_calls(session: str, calls: Sequence[str]) -> str:
 
 
 def _by_subject(fsck: OnedbRun) -> dict[str, str]:
-    """Its findings, without the values of counters: those change while users work."""
+    """Key its findings by a text that is the same in each run and in each release."""
     lines = onedb_output.list_findings(fsck) if onedb_output.count_errors(fsck) else ()
-    return {re.sub(r" has -?[\d.]+ is -?[\d.]+$", "", line): line for line in lines}
+    return {_INCIDENTAL.sub("", line): line for line in lines}
