@@ -22,14 +22,13 @@ def find_renewed(own: Files, others: Sequence[Files], now: float) -> dict[str, F
     A renewal is a certificate at the same path, for one of the same names, that is valid and was
     issued later. So a node's own certificate stays, and none is replaced by an older one.
     """
-    result, moment = dict(own), datetime.fromtimestamp(now, UTC)
+    result = dict(own)
     for other in others:
         for name in sorted(own.keys() & other.keys()):
             old, new = _certificate_at(result, name), _certificate_at(other, name)
             if old is None or new is None or _names_of(old).isdisjoint(_names_of(new)):
                 continue
-            is_valid = new.not_valid_before_utc <= moment < new.not_valid_after_utc
-            if is_valid and _age_of(new) > _age_of(old):
+            if _is_valid(new, now) and _age_of(new) > _age_of(old):
                 related = [*_list_related(result, other, old, new)]
                 result |= {step: other[step] for path in related for step in _follow(other, path)}
     return {name: file for name, file in result.items() if not _is_same(own.get(name), file)}
@@ -39,6 +38,15 @@ def list_broken(before: Files, after: Files) -> list[str]:
     """The certificates that had their private key, and would be invalid or lack it."""
     names = sorted(before) if before != after else ()
     return [name for name in names if _has_key(before, name) and not _has_key(after, name)]
+
+
+def describe_invalid(before: Files, after: Files, now: float) -> Iterator[str]:
+    """Describe each certificate that would replace another one, and is not valid now."""
+    for name in sorted(before):
+        old, new = _certificate_at(before, name), _certificate_at(after, name)
+        if old is not None and new is not None and new != old and not _is_valid(new, now):
+            begins, ends = _age_of(new)
+            yield f"/{name}: valid from {begins:%Y-%m-%d %H:%M} to {ends:%Y-%m-%d %H:%M} UTC"
 
 
 def list_serials(own: Files, renewed: Files) -> set[int]:
@@ -115,6 +123,11 @@ def _parse_public_half(pem: bytes) -> object:
     with contextlib.suppress(ValueError, TypeError, UnsupportedAlgorithm):
         return load_pem_private_key(pem, None).public_key()
     return None
+
+
+def _is_valid(certificate: x509.Certificate, now: float) -> bool:
+    begins, ends = _age_of(certificate)
+    return begins <= datetime.fromtimestamp(now, UTC) < ends
 
 
 def _age_of(certificate: x509.Certificate) -> tuple[datetime, datetime]:

@@ -78,6 +78,13 @@ def choose_files(
                 resolution="Name its target in configuration.secrets.",
             )
         files[name] = replace(former, content=content)
+    if invalid := [*certificates.describe_invalid(own, {**own, **files}, now)]:
+        raise RefusedError(
+            f"a certificate on {host.name} would be replaced by one that is not valid now",
+            details=invalid,
+            resolution="Put the current certificate and its key at their sources in "
+            "configuration.secrets; this checkout may be outdated. No certificate was changed.",
+        )
     if broken := certificates.list_broken(own, {**own, **files}):
         raise RefusedError(
             f"the renewed /{broken[0]} is no certificate, or does not match its private key",

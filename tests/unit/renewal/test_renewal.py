@@ -25,7 +25,7 @@ def choose(own, other, given=None):
 
 
 def run_certbot(number, age_days):
-    chain, _ = issue(f"R{number}", 100)
+    chain, _ = issue(f"R{number}", 80)
     certificate, key = issue("cloud", age_days, issuer=f"R{number}")
     parts = {"cert": certificate, "chain": chain, "fullchain": certificate + chain, "privkey": key}
     files = {}
@@ -74,3 +74,12 @@ def test_only_the_secret_of_a_file_changes():
     files = {name: File(b'server 1:\n  :password: "old"\n# by hand\n:order: 2\n')}
     renewed = dict(insert_secrets(files, overlay, files, {"ldap": "new"}.get))
     assert renewed == {name: files[name].content.replace(b"old", b"new")}
+
+
+@pytest.mark.parametrize("age_days", [365, -1], ids=["expired", "not yet valid"])
+def test_a_source_never_replaces_a_certificate_by_an_invalid_one(age_days):
+    valid, stale = make_pair("cloud", 1), make_pair("cloud", age_days)
+    given = {name: file.content for name, file in stale.items()}
+    with pytest.raises(RefusedError):
+        choose(valid, valid, given)
+    assert choose(stale, stale, given) == {}
