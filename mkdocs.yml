@@ -60,6 +60,7 @@ nav:
       - Doctor and drift: health.md
       - Day-two operations: day-two.md
       - Configuration and hooks: configuration.md
+      - Secrets: secrets.md
       - Staging clones: clones.md
       - Backup and restore: backups.md
       - Upgrading onebaton itself: upgrade-onebaton.md

@@ -12,7 +12,7 @@ from onebaton.adoption.hypervisors import examine_hypervisors
 from onebaton.adoption.image import find_target
 from onebaton.adoption.podman import examine_front_ends, explain
 from onebaton.adoption.proposal import fetch_baked
-from onebaton.adoption.survey import Access, ForeignZone, survey_zone, vips_of
+from onebaton.adoption.survey import Access, ForeignZone, open_scanner, survey_zone, vips_of
 from onebaton.concurrency.parallel import on_all
 from onebaton.config.inventory import InventoryConfig
 from onebaton.config.overlay import DEFAULT_DIRECTORY, OverlayConfig
@@ -22,12 +22,18 @@ from onebaton.config.types import SecretSource
 from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
+from onebaton.model.secret import Secret
 from onebaton.model.zone import version_key
 from onebaton.node.access.names import ServerNames
 from onebaton.node.access.ssh import Ssh
 from onebaton.node.config.edits import read_edits
 from onebaton.node.config.overlay.directory import read_overlay, write_overlay
-from onebaton.node.config.overlay.fetch import ServerFiles, fetch_edits
+from onebaton.node.config.overlay.fetch import (
+    ServerFiles,
+    advise_review,
+    fetch_edits,
+    list_fetched_scripts,
+)
 from onebaton.ports import Reporter
 from onebaton.state.secrets import resolve
 from onebaton.util.plural import plural
@@ -59,14 +65,15 @@ def adopt_zone(
     base = out.absolute().parent
     directory = out.with_name(InventoryConfig().directory)
     source = SecretSource(file=access.password_file)
-    session = session_of(access.user, resolve(source, key="--password-file", reporter=reporter))
+    password = resolve(source, key="--password-file", reporter=reporter)
+    session = session_of(access.user, password)
     settings = SshConfig(user=access.ssh_user, port=access.ssh_port, key=access.ssh_key)
     names = ServerNames(settings, urlsplit(access.endpoint).hostname or "")
     known_hosts = base / ".onebaton" / "known_hosts"
     with Ssh(settings, known_hosts=known_hosts, host_key=str, resolve=names.resolve) as ssh:
         zone_id = OneZone(session).settings(access.endpoint).zone_id
         open_api = partial(OneZone, session, zone_id=zone_id, resolve=names.resolve)
-        found = survey_zone(access, open_api(), ssh, reporter)
+        found = survey_zone(access, open_api(), ssh, reporter, password)
         installed = found.machine.version
         reporter.progress("looking for the release")
         target = find_target(found.machine, version)
@@ -98,7 +105,7 @@ def adopt_zone(
         if not force:
             _require_free(directory, entries)
         reporter.progress("reading OpenNebula's configuration and hooks")
-        _write_changes(draft, ssh, found, changes)
+        _write_changes(draft, ssh, found, changes, password)
         _copy_key(draft, ssh, found.host, base, force=force)
         baked = fetch_baked(ssh, found.hosts, found.inventory.items, entries, directory)
     write_new(out, draft.text, force=force)
@@ -107,19 +114,23 @@ def adopt_zone(
     return Adopted(draft, module, directory, baked, is_new_series or len(found.zone.servers) == 1)
 
 
-def _write_changes(draft: Draft, ssh: Ssh, found: ForeignZone, directory: Path) -> None:
+def _write_changes(
+    draft: Draft, ssh: Ssh, found: ForeignZone, directory: Path, password: Secret
+) -> None:
     """What is left out is still carried over from machine to machine."""
     vips = [str(address.ip) for _, address in vips_of(found.machine)]
     try:
         before = read_overlay(OverlayConfig(directory=str(directory))) if directory.exists() else {}
         edits = on_all(found.hosts, partial(read_edits, ssh, vips=vips))
-        overlay, warnings = fetch_edits(before, [ServerFiles(h.name, e) for h, e in edits.items()])
+        servers = [ServerFiles(host.name, edited) for host, edited in edits.items()]
+        overlay, warnings = fetch_edits(before, servers, open_scanner(ssh, found.hosts, password))
     except OnebatonError as error:
         draft.notes.append(f"the configuration was not written to {directory}: {error.summary}")
         return
     write_overlay(directory, before, overlay)
     draft.settings["configuration"] = {"directory": directory.name}
     draft.notes.append(f"wrote your changes of {plural(len(overlay), 'file')} to {directory}")
+    draft.notes += advise_review(directory / name for name in list_fetched_scripts(before, overlay))
     draft.notes += (f"{warning}; new nodes still inherit it" for warning in warnings)
 
 

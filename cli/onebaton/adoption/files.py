@@ -71,13 +71,19 @@ class Files:
         return frozenset(self.scan.owners[path] for path in paths if path in self.scan.owners)
 
     def items(self, software: Software) -> Iterator[Item]:
+        suspected = {*self.scan.names("secret")}
         by_path = sorted(self._different, key=lambda entry: entry.path)
         for group, entries in sorted(grouped((self._group(e.path), e) for e in by_path).items()):
             proposed = _with_service(self._propose(group, entries, software), software)
             for entry in entries:
                 value = entry.target or self._digests.get(entry.path) or str(entry.size)
                 value = "" if entry.kind == "d" else value
-                yield replace(proposed, id=debian_path(entry.path), value=value)
+                yield replace(
+                    proposed,
+                    id=debian_path(entry.path),
+                    value=value,
+                    may_hold_secret=entry.path in suspected,
+                )
         yield from self._removed(software)
         for path in sorted(self._patched):
             yield Item(path, "patched file of OpenNebula", "dropped", _PATCHED)

@@ -28,8 +28,9 @@ from onebaton.model.facts import Undecided, Unknown
 from onebaton.model.node import SshTarget
 from onebaton.node.access.answers import query_each
 from onebaton.node.access.ssh import Ssh
-from onebaton.node.config.carried import debian_path
+from onebaton.node.config.carried import debian_path, read_paths
 from onebaton.node.config.configuration import File, has_digest, read_files
+from onebaton.node.config.overlay.secret_scanner import SecretScanner
 from onebaton.util.lists import grouped, name_some
 
 #: How many items of a group a message names.
@@ -45,11 +46,21 @@ class Inventory:
     needs: tuple[Need, ...] = ()
 
 
-def take(ssh: Ssh, hosts: Sequence[SshTarget], database: str = "opennebula") -> Inventory:
-    """Read all machines in parallel; changes nothing."""
+def take(
+    ssh: Ssh,
+    hosts: Sequence[SshTarget],
+    database: str = "opennebula",
+    scanner: SecretScanner | None = None,
+) -> Inventory:
+    """Read all machines in parallel; changes nothing.
+
+    :param scanner: searches the files that would be baked. It is needed before any is copied.
+    """
 
     def read(host: SshTarget) -> tuple[list[Item], list[Need]]:
         machine = scan(ssh, host, database)
+        if scanner is not None:
+            machine = _mark_secrets(ssh, host, machine, scanner)
         items = [*find_items(machine)]
         if machine.is_own:
             return items, []
@@ -62,6 +73,19 @@ def take(ssh: Ssh, hosts: Sequence[SshTarget], database: str = "opennebula") -> 
     unread = {name: fail.reason for name, fail in answers.items() if isinstance(fail, Unknown)}
     needs = tuple(need for _, own in found.values() for need in own)
     return Inventory(compare({name: items for name, (items, _) in found.items()}), unread, needs)
+
+
+def _mark_secrets(ssh: Ssh, host: SshTarget, machine: Scan, scanner: SecretScanner) -> Scan:
+    """Search the files that would be baked. The machine itself has only looked for keywords."""
+    paths = {item.id for item in find_items(machine) if item.is_kept_file and item.fate == "baked"}
+    if not paths:
+        return machine
+    files = read_files(read_paths(ssh, [host], sorted(paths), paths.__contains__))
+    paths -= {f"/{name}" for name, file in files.items() if not scanner.may_hold_secret(file.text)}
+    found = ([entry.path] for entry in machine.entries if debian_path(entry.path) in paths)
+    return replace(
+        machine, records={**machine.records, "secret": [*machine.rows("secret"), *found]}
+    )
 
 
 def find_items(machine: Scan) -> Iterator[Item]:

@@ -28,6 +28,7 @@ class Item:
     group: str = ""
     package: str = ""
     servers: tuple[str, ...] = ()
+    may_hold_secret: bool = False
 
     @property
     def is_kept_file(self) -> bool:

@@ -21,12 +21,15 @@ from onebaton.model.facts import FrontEndFacts, Unknown
 from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
 from onebaton.model.references import Reference
+from onebaton.model.secret import Secret
 from onebaton.model.topology import REMOTE, explain_topology
 from onebaton.model.zone import OLDEST_RELEASE, SOLO_ID, RaftState, Server, Zone, version_key
 from onebaton.node.access.answers import query_each
 from onebaton.node.access.names import resolve_locally
 from onebaton.node.access.script_errors import CORRUPT, explain_failure, read_error
 from onebaton.node.access.ssh import Ssh
+from onebaton.node.config.overlay.secret_scanner import SecretScanner
+from onebaton.node.config.secrets import read_passwords
 from onebaton.node.inspection.facts import facts_script, parse_facts
 from onebaton.node.inspection.references import find_references
 from onebaton.ports import Reporter, ZoneApi
@@ -113,7 +116,9 @@ class ForeignZone:
         return count if count % 2 else count + 1
 
 
-def survey_zone(access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporter) -> ForeignZone:
+def survey_zone(
+    access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporter, password: Secret
+) -> ForeignZone:
     zone = api.zone(access.endpoint)
     is_solo = api.raft_status(access.endpoint).state is RaftState.SOLO
     if is_solo or not zone.servers:
@@ -157,7 +162,7 @@ def survey_zone(access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporter) -> F
     solo = survey_solo(ssh, host, machine, own, free) if is_solo else None
     reporter.progress("taking the inventory of the machines")
     leader_first = sorted(read, key=host.__ne__)
-    inventory = take(ssh, leader_first, database)
+    inventory = take(ssh, leader_first, database, open_scanner(ssh, read, password))
     references = solo.references if solo is not None else ()
     vips = [str(solo.vip.ip)] if solo is not None else vips
     if vips and host.name in all_facts:
@@ -177,6 +182,13 @@ def survey_zone(access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporter) -> F
         inventory=inventory,
         references=references,
     )
+
+
+def open_scanner(ssh: Ssh, hosts: Sequence[SshTarget], password: Secret) -> SecretScanner:
+    """Make a scanner for the operator's password and the secrets of these servers."""
+    found = on_all(hosts, lambda host: read_passwords(ssh, host))
+    secrets = [password, *(secret for own in found.values() for secret in own)]
+    return SecretScanner(lambda: secrets)
 
 
 def _require_supported(machines: Mapping[str, ForeignMachine]) -> None:

@@ -11,26 +11,37 @@ from onebaton.config.schema import ClusterConfig
 from onebaton.errors import UnavailableError
 from onebaton.model.node import SshTarget
 from onebaton.node.access.ssh import Ssh
+from onebaton.node.config.overlay.secret_scanner import SecretScanner
 
 
 @dataclass(frozen=True, slots=True)
 class Update:
-    """The section's text, the number of added entries, and the copied files."""
+    """The section's text, the number of added entries, and the copied files.
+
+    :param withheld: baked files that were not copied, because they may hold a secret.
+    """
 
     text: str
     added: int
     fetched: Sequence[str]
+    withheld: Sequence[str] = ()
 
 
 def update_section(
-    ssh: Ssh, hosts: Sequence[SshTarget], config: ClusterConfig, base: Path, *, fetch: bool
+    ssh: Ssh,
+    hosts: Sequence[SshTarget],
+    config: ClusterConfig,
+    base: Path,
+    scanner: SecretScanner,
+    *,
+    fetch: bool,
 ) -> Update:
     """Extend the configured entries with a proposal for each unlisted item.
 
     :param base: the configuration's directory.
     :param fetch: copy the baked files, also the proposed ones.
     """
-    found = take(ssh, hosts, config.database.name)
+    found = take(ssh, hosts, config.database.name, scanner)
     if found.unread:
         raise UnavailableError(
             "not all front-ends could be inventoried",
@@ -44,4 +55,6 @@ def update_section(
     fetched = proposal.fetch_baked(ssh, hosts, found.items, baked, directory) if fetch else []
     is_named = "directory" in config.fates.model_fields_set
     text = proposal.render(entries, directory=os.path.relpath(directory, base) * is_named)
-    return Update(text, len(added), fetched)
+    suspected = (item.id for item in found.items if item.may_hold_secret)
+    withheld = [path for path in suspected if fetch and config.fates.fate_of(path) == "baked"]
+    return Update(text, len(added), fetched, withheld)

@@ -1,37 +1,42 @@
 """Describes how two definitions of a node differ, in lines that begin with - or +."""
 
 import difflib
-import re
 from collections.abc import Iterator
 
 from onebaton.definition.records import Definition
 from onebaton.definition.settings import DECLARED
-from onebaton.model.secret import SUSPECTED_SECRET
 from onebaton.node.config.overlay.model import Entry
-from onebaton.node.config.overlay.syntax import REFERENCE
+from onebaton.node.config.overlay.secret_scanner import SecretScanner
 from onebaton.util.lists import list_changes
 from onebaton.util.plural import plural
 
 SHOWN_LINES = 12
+HIDDEN = "(a line that may hold a secret)"
+#: For a caller that only asks what differs: it reads no secret, and hides every value.
+HIDING_ALL = SecretScanner(lambda: None)
 
 
-def describe_difference(present: Definition, wanted: Definition) -> Iterator[str]:
-    yield from list_changes(present.settings, wanted.settings)
+def describe_difference(
+    present: Definition, wanted: Definition, scanner: SecretScanner = HIDING_ALL
+) -> Iterator[str]:
+    for line in list_changes(present.settings, wanted.settings):
+        yield f"{line.partition(': ')[0]}: {HIDDEN}" if scanner.may_hold_secret(line) else line
     for name in sorted({*present.overlay, *wanted.overlay}):
         if (before := present.overlay.get(name)) != (after := wanted.overlay.get(name)):
-            yield from _describe_file(f"/{name}", before or Entry(""), after or Entry(""))
+            yield from _describe_file(f"/{name}", before or Entry(""), after or Entry(""), scanner)
 
 
 def only_declares_more(present: Definition, wanted: Definition) -> bool:
     return all(line.startswith(f"+ {DECLARED}") for line in describe_difference(present, wanted))
 
 
-def _describe_file(path: str, before: Entry, after: Entry) -> Iterator[str]:
+def _describe_file(path: str, before: Entry, after: Entry, scanner: SecretScanner) -> Iterator[str]:
+    # In a script, a password and the sign of it may be on different lines.
+    is_hidden = any(one.is_script and scanner.may_hold_secret(one.text) for one in (before, after))
     diff = [*difflib.unified_diff(before.text.splitlines(), after.text.splitlines(), n=0)][2:]
     lines = [(line[0], line[1:].strip()) for line in diff if line[0] != "@" and line[1:].strip()]
     for sign, text in lines[:SHOWN_LINES]:
-        is_secret = re.search(SUSPECTED_SECRET, text, re.IGNORECASE) and not REFERENCE.search(text)
-        yield f"{sign} {path}: {'(a line that may hold a secret)' if is_secret else text}"
+        yield f"{sign} {path}: {HIDDEN if is_hidden or scanner.may_hold_secret(text) else text}"
     if more := lines[SHOWN_LINES:]:
         yield f"{more[-1][0]} {path}: ({plural(len(more), 'more line')})"
     if not lines:

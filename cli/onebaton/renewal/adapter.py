@@ -7,11 +7,13 @@ from onebaton.concurrency.waiting import Pending, wait_for
 from onebaton.errors import StepFailedError
 from onebaton.model.facts import ServedCertificate
 from onebaton.model.node import SshTarget
+from onebaton.model.secret import Secret
 from onebaton.node.access.answers import parse_or_raise
 from onebaton.node.access.archives import read_archive
 from onebaton.node.adapter import NodeAdapter
 from onebaton.node.config.configuration import Files, pack_files, read_files
 from onebaton.node.config.overlay.model import SERVICES
+from onebaton.node.config.secrets import read_passwords
 from onebaton.renewal.certificates import describe_served
 
 INSTALL_TIMEOUT_S, RELOAD_S = 180.0, 30.0
@@ -25,6 +27,9 @@ class SecretFiles(NodeAdapter):
         archive = read_archive(self.ssh, host, script, f"reading the certificates of {host.name}")
         files = parse_or_raise(host.name, lambda: read_files(archive)).items()
         return {n: file for n, file in files if n in names or fates.fate_of(f"/{n}") == "carried"}
+
+    def read_passwords(self, host: SshTarget) -> list[Secret]:
+        return read_passwords(self.ssh, host)
 
     def list_served(self, host: SshTarget) -> tuple[ServedCertificate, ...]:
         output = self._run(host, self._script("renewal/served.sh"), "asking for certificates")

@@ -8,14 +8,17 @@ from onebaton.adoption.adopt import adopt_zone
 from onebaton.adoption.survey import Access, endpoint_of
 from onebaton.adoption.update import Update, update_section
 from onebaton.config.distributions import CURRENT_RELEASE, choose_for_release
+from onebaton.config.gitignore import ignore_private_files
 from onebaton.config.release_urls import is_series
 from onebaton.config.types import Version, find_problem
 from onebaton.context import Context
 from onebaton.errors import UsageError
+from onebaton.node.config.overlay.fetch import advise_review
 from onebaton.options import DEFAULT_CONFIG
 from onebaton.report.console import open_reporter
 from onebaton.usecases.observation import observe
 from onebaton.usecases.overlay import fetch_overlay
+from onebaton.usecases.own_secrets import make_scanner
 
 __all__ = ["Access"]
 
@@ -32,14 +35,17 @@ def adopt(
         if not path.is_file():
             raise UsageError(f"{option}: there is no file {path}", resolution="Name another one.")
     access = replace(access, endpoint=endpoint_of(access.endpoint), ssh_key=key)
+    ignored = ignore_private_files(out, [access.password_file, key])
     with open_reporter() as reporter:
         adopted = adopt_zone(access, out, platform, version, reporter, force=force)
     draft = adopted.draft
     if adopted.module is not None:
         yield f"wrote {adopted.module}: define your machine in it"
     yield f"wrote {out}: {draft.title}"
+    yield from ignored
     if adopted.baked:
         yield f"copied {len(adopted.baked)} files to bake into {adopted.directory}: review them"
+        yield from advise_review(adopted.directory / path[1:] for path in adopted.baked)
     if guesses := draft.text.count("GUESS:"):
         yield f"{guesses} of its settings are guesses: read the comments above them (GUESS:)"
     if decisions := sum(bool(proposal.question) for proposal in draft.proposals):
@@ -70,9 +76,15 @@ def propose_inventory(context: Context, *, fetch: bool) -> Update:
     world = observe(context)
     hosts = [member.host for member in world.leader_first]
     directory = context.options.config.absolute().parent
-    update = update_section(context.ssh, hosts, context.config, directory, fetch=fetch)
+    scanner = make_scanner(context, world)
+    update = update_section(context.ssh, hosts, context.config, directory, scanner, fetch=fetch)
     for path in update.fetched:
         context.reporter.note(f"copied {path}")
+    copies = directory / context.config.fates.directory
+    for advice in advise_review(copies / path[1:] for path in update.fetched):
+        context.reporter.note(advice)
+    for path in update.withheld:
+        context.reporter.warn(f"not copied: {path} may hold a secret; move it to inventory.carried")
     if fetch:
-        fetch_overlay(context, world)
+        fetch_overlay(context, world, scanner)
     return update

@@ -5,6 +5,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from onebaton.config.base import check_base
+from onebaton.config.gitignore import ignore_private_files
 from onebaton.config.load import load, schema
 from onebaton.config.pinning import PACKAGES, REQUIREMENTS, is_operators_own, pin_installation
 from onebaton.config.pipeline import RUNNERS, System, write_pipeline
@@ -40,6 +41,7 @@ def init(path: Path, choices: Choices, pipeline: System | None, *, force: bool) 
             yield f"wrote {write_module(path.with_name('module'))}; define your machine in it"
         write_config(path, choices, force=force)
         yield f"wrote {path}; fill in your addresses, and run the commands in its first lines"
+        yield from ignore_private_files(path)
         if choices.platform == "podman" and not choices.hosts:
             yield "nodes run on this machine, for a trial; for production, set platform.hosts"
         yield f"then: onebaton config check --config {path}"

@@ -14,6 +14,7 @@ from onebaton.usecases.doctor import find_undecided
 from onebaton.usecases.observation import observe, survey_cloud
 from onebaton.usecases.outdated import find_unbaked
 from onebaton.usecases.overlay import add_edits, read_servers
+from onebaton.usecases.own_secrets import make_scanner
 from onebaton.usecases.renewal import plan_renewal
 from onebaton.usecases.target import Target
 from onebaton.util.lists import grouped, name_some
@@ -54,7 +55,7 @@ def find_drift(context: Context) -> drift.DriftView:
         in_maintenance={r.name: r.error for r in Records(context.store).hosts.values()},
     )
     view = drift.drift_view(inputs, context.clock.now(), context.notes.read_pending())
-    return replace(view, notes=(*view.notes, *_list_unfetched(context, servers)))
+    return replace(view, notes=(*view.notes, *_list_unfetched(context, world, servers)))
 
 
 def _list_outdated(context: Context, target: Target, world: World) -> Iterator[drift.Deviation]:
@@ -87,9 +88,11 @@ def _list_unrenewed(context: Context, world: World) -> Iterator[drift.Deviation]
         yield "secrets", "the newest on all nodes", error.message, error.resolution or ""
 
 
-def _list_unfetched(context: Context, servers: Sequence[ServerFiles]) -> Iterator[str]:
+def _list_unfetched(
+    context: Context, world: World, servers: Sequence[ServerFiles]
+) -> Iterator[str]:
     """Inherited edits, and settings that an upgrade has migrated, are no drift."""
     before = context.definitions.wanted.overlay
-    after = add_edits(context, before, servers)[0]
+    after = add_edits(context, before, servers, make_scanner(context, world))[0]
     if names := sorted(n for n in {*before, *after} if before.get(n) != after.get(n)):
         yield f"`onebaton inventory --fetch` would update {name_some(names, NAMED)}"

@@ -8,6 +8,7 @@ from onebaton.model.world import World
 from onebaton.rollout.gates import FINALIZE_OR_UNDO
 from onebaton.rollout.plan import Plan
 from onebaton.usecases.overlay import check_against_image, find_conflicts, read_servers
+from onebaton.usecases.own_secrets import make_scanner
 from onebaton.usecases.target import Target
 from onebaton.util.lists import list_changes, name_some
 
@@ -49,7 +50,7 @@ def compare_repository(context: Context, target: Target, world: World, plan: Pla
     if plan.steps and context.config.configuration is not None:
         refusals += dict.fromkeys(find_conflicts(context, image, read_servers(context, world)))
     refuse_if_any(context.config.zone.name, refusals, retry_command="onebaton plan")
-    changes, catalogue = revisions.describe(nodes), context.catalogue
+    changes, catalogue = revisions.describe(nodes, make_scanner(context, world)), context.catalogue
     for digest in sorted({node.spec.image_digest for node in nodes} - {image.digest}):
         if (former := catalogue.by_digest(digest)) and (inputs := catalogue.inputs(former)):
             changes += (*list_changes(inputs, catalogue.inputs(image) or inputs),)

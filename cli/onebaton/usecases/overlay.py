@@ -11,9 +11,15 @@ from onebaton.model.image import Image
 from onebaton.model.world import Member, World
 from onebaton.node.config.configuration import Files, read_files
 from onebaton.node.config.overlay import directory
-from onebaton.node.config.overlay.fetch import ServerFiles, fetch_edits
+from onebaton.node.config.overlay.fetch import (
+    ServerFiles,
+    advise_review,
+    fetch_edits,
+    list_fetched_scripts,
+)
 from onebaton.node.config.overlay.merge import Merge
 from onebaton.node.config.overlay.model import Overlay
+from onebaton.node.config.overlay.secret_scanner import SecretScanner
 
 
 def read_servers(context: Context, world: World) -> list[ServerFiles]:
@@ -57,16 +63,16 @@ def find_conflicts(
 
 
 def add_edits(
-    context: Context, overlay: Overlay, servers: Sequence[ServerFiles]
+    context: Context, overlay: Overlay, servers: Sequence[ServerFiles], scanner: SecretScanner
 ) -> tuple[Overlay, list[str]]:
     """A file that the inventory names is left to it."""
     names = {name for server in servers for name in server.edited.present}
     return fetch_edits(
-        overlay, servers, [n for n in names if context.config.fates.fate_of(f"/{n}")]
+        overlay, servers, scanner, [n for n in names if context.config.fates.fate_of(f"/{n}")]
     )
 
 
-def fetch_overlay(context: Context, world: World) -> None:
+def fetch_overlay(context: Context, world: World, scanner: SecretScanner) -> None:
     if (settings := context.config.configuration) is None:
         context.reporter.note(
             "to fetch OpenNebula's configuration and hooks too, add `configuration: {}` to "
@@ -75,8 +81,13 @@ def fetch_overlay(context: Context, world: World) -> None:
         return
     place = Path(settings.directory)
     before = directory.read_overlay(settings) if place.exists() else {}
-    after, warnings = add_edits(context, before, read_servers(context, world))
+    after, warnings = add_edits(context, before, read_servers(context, world), scanner)
     for path in directory.write_overlay(place, before, after):
         context.reporter.note(f"{'wrote' if path.exists() else 'removed'} {path}")
+    for advice in advise_review(place / name for name in list_fetched_scripts(before, after)):
+        context.reporter.note(advice)
+    for name, entry in after.items():
+        if scanner.holds_own_secret(entry.text):
+            warnings.append(f"{place / name} holds a secret of the zone: see docs/secrets.md")
     for warning in warnings:
         context.reporter.warn(warning)

@@ -7,12 +7,13 @@ from functools import cached_property
 
 from onebaton.concurrency.parallel import on_each
 from onebaton.context import Context
-from onebaton.definition.difference import describe_difference, only_declares_more
+from onebaton.definition.difference import HIDING_ALL, describe_difference, only_declares_more
 from onebaton.definition.records import Definition, find_record
 from onebaton.errors import ConfigError
 from onebaton.model.image import Image
 from onebaton.model.node import Node, NodeState
 from onebaton.model.world import World
+from onebaton.node.config.overlay.secret_scanner import SecretScanner
 from onebaton.util.lists import grouped
 
 
@@ -103,10 +104,14 @@ class Revisions:
     def _list_fitting(self) -> list[int]:
         return [number for number, nodes in self._groups.items() if not self.describe(nodes)]
 
-    def describe(self, nodes: Iterable[Node | None]) -> tuple[str, ...]:
+    def describe(
+        self, nodes: Iterable[Node | None], scanner: SecretScanner = HIDING_ALL
+    ) -> tuple[str, ...]:
         """How the repository differs from these nodes."""
         present = [self._present[node] for node in nodes if node and node in self._present]
-        lines = (line for one in present for line in describe_difference(one, self._wanted))
+        lines = (
+            line for one in present for line in describe_difference(one, self._wanted, scanner)
+        )
         return tuple(dict.fromkeys(lines))
 
     def record(self) -> None:

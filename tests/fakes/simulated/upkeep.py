@@ -6,6 +6,8 @@ from dataclasses import dataclass, field
 from tests.fakes.simulated.cluster import SimulatedCluster
 from tests.fakes.simulated.machines import find_machine
 
+from onebaton.model.secret import Secret
+
 _SWITCHING = threading.Lock()
 
 
@@ -45,7 +47,13 @@ class SimulatedJobs:
         return False
 
 
+SERVER_PASSWORD = "plum-tart"
+
+
 class NoSecretFiles:
+    def read_passwords(self, _host):
+        return [Secret(SERVER_PASSWORD)]
+
     def read(self, _host, _names):
         return {}
 

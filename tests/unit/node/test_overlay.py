@@ -14,6 +14,7 @@ from onebaton.node.config.overlay.blocks import Blocks
 from onebaton.node.config.overlay.fetch import ServerFiles, fetch_edits
 from onebaton.node.config.overlay.merge import Merge
 from onebaton.node.config.overlay.model import Entry, syntax_of
+from onebaton.node.config.overlay.secret_scanner import SecretScanner
 
 ONED, FLOW, SCHED = "etc/one/oned.conf", "etc/one/oneflow-server.conf", "etc/one/sched.conf"
 KVMRC, HOOK = "var/lib/one/remotes/etc/vmm/kvm/kvmrc", "var/lib/one/remotes/hooks/billing.sh"
@@ -50,6 +51,7 @@ VM_RESTRICTED_ATTR = "COST"
     KVMRC: "export SHUTDOWN_TIMEOUT=20\n",
     HOOK: "#!/bin/sh\necho billed\n",
 }
+SCANNER = SecretScanner(list)
 SECRET = "a\"b' $(c): #d"
 
 
@@ -140,7 +142,7 @@ def test_changes_survive_an_upgrade_and_gain_the_new_releases_drivers():
     assert found["TM_MAD/ARGUMENTS"] == "-t 15 -d shared,ssh,local,acme"
     assert (found["MAC_PREFIX"], found["MANAGER_TIMER"], found["NEW"]) == ("02:4e", "15", "1")
     assert ([*node.as_node.list_edits()], node.list_conflicts(changes)) == ([], [])
-    fetched, _ = fetch_edits(as_overlay(changes), [node.as_node])
+    fetched, _ = fetch_edits(as_overlay(changes), [node.as_node], SCANNER)
     assert fetched[ONED].text == changes[ONED].replace("ssh,", "ssh,local,")
 
 
@@ -177,13 +179,13 @@ def test_a_secret_stays_text_and_is_not_fetched():
     assert YAML(typ="safe").load(node.files[FLOW].text)[":password"] == SECRET
     assert shlex.split(node.read(KVMRC)["PASS"])[1] == f"PASS={SECRET}"
     assert "$(c)" not in node.files[APPLIED].text
-    assert fetch_edits(as_overlay(changes), [node.as_node]) == (as_overlay(changes), [])
+    assert fetch_edits(as_overlay(changes), [node.as_node], SCANNER) == (as_overlay(changes), [])
 
 
 def test_fetched_edits_give_a_fresh_node_the_same_files():
     machine = Machine().roll(CHANGES)
     del machine.files[APPLIED]
-    overlay, warnings = fetch_edits({}, [ServerFiles("fe1", machine.edited)])
+    overlay, warnings = fetch_edits({}, [ServerFiles("fe1", machine.edited)], SCANNER)
     texts = {name: entry.text for name, entry in overlay.items()}
     assert (warnings, overlay, machine.list_conflicts(texts)) == ([], as_overlay(texts), [])
     assert Machine().roll(texts).read_all() == machine.read_all()
@@ -201,7 +203,9 @@ def test_fetched_edits_give_a_fresh_node_the_same_files():
 )
 def test_what_is_not_fetched_is_named(line, other, reason):
     machines = [Machine().edit(FLOW, "# The server", text) for text in (line, other)]
-    overlay, (warning,) = fetch_edits({}, [ServerFiles("fe", one.edited) for one in machines])
+    overlay, (warning,) = fetch_edits(
+        {}, [ServerFiles("fe", one.edited) for one in machines], SCANNER
+    )
     assert (overlay, reason in warning, "hunter2" in warning) == ({}, True, False)
 
 
@@ -224,7 +228,7 @@ def test_the_layout_of_yaml_is_no_edit(one, other, is_same):
 def test_a_fetch_keeps_comments_and_changes_that_are_not_rolled_out():
     node = Machine().roll(CHANGES).edit(ONED, "02:4e", "02:11").edit(FLOW, "level: 3", "level: 0")
     pending = {**CHANGES, ONED: CHANGES[ONED].replace("02:4e", "02:99")}
-    overlay, (warning,) = fetch_edits(as_overlay(pending), [node.as_node])
+    overlay, (warning,) = fetch_edits(as_overlay(pending), [node.as_node], SCANNER)
     assert overlay == as_overlay({**pending, FLOW: CHANGES[FLOW].replace("3", "0")})
     assert "MAC_PREFIX: the repository changes it too" in warning
 

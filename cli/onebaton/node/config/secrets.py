@@ -1,5 +1,6 @@
 """oneadmin's secrets: copied from node to node through memory, never onto a local disk."""
 
+import re
 from collections.abc import Sequence
 from functools import partial
 
@@ -13,6 +14,7 @@ from onebaton.node.access.ssh import Ssh
 from onebaton.node.adapter import NodeAdapter
 
 SECRETS_TIMEOUT_S = 60.0
+_DATABASE_PASSWORD = re.compile(r'PASSWD\s*=\s*(?:"((?:\\"|[^"])*)"|([^\s,\]]+))', re.IGNORECASE)
 
 
 def write_auth(ssh: Ssh, host: SshTarget, user: str, password: Secret) -> None:
@@ -25,6 +27,26 @@ def write_auth(ssh: Ssh, host: SshTarget, user: str, password: Secret) -> None:
     script = shell.script("node/config/write_auth.sh")
     stdin = f"{user}:{password.reveal()}\n"
     ssh.run(host, script, stdin=stdin, timeout_s=SECRETS_TIMEOUT_S, what="writing one_auth")
+
+
+def read_passwords(ssh: Ssh, host: SshTarget) -> list[Secret]:
+    """Read a server's logins, its encryption keys and its database's password."""
+    script = shell.script("node/config/read_passwords.sh")
+    output = read_archive(ssh, host, script, f"reading the passwords of {host.name}")
+    return parse_passwords(output.decode(errors="replace"))
+
+
+def parse_passwords(output: str) -> list[Secret]:
+    """Parse the output of ``read_passwords.sh``. A login counts with and without its user."""
+    values = []
+    for line in output.splitlines():
+        kind, _, text = line.strip().partition("\t")
+        if kind == "login":
+            values += [text, text.partition(":")[2]]
+        elif kind == "setting":
+            for quoted, bare in _DATABASE_PASSWORD.findall(text):
+                values.append(bare or quoted.replace('\\"', '"'))
+    return [Secret(value) for value in values if value]
 
 
 class NodeSecrets(NodeAdapter):

@@ -1,11 +1,10 @@
 """Finds the edits on servers that their overlay lacks, and adds them to the repository. No I/O."""
 
 import re
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 
-from onebaton.model.secret import SUSPECTED_SECRET
 from onebaton.node.config.configuration import FOR_MIGRATORS, PER_SERVER, Edited, File, Files
 from onebaton.node.config.overlay.directory import LEFTOVER, MAX_KIB
 from onebaton.node.config.overlay.model import (
@@ -17,6 +16,7 @@ from onebaton.node.config.overlay.model import (
     read_values,
     syntax_of,
 )
+from onebaton.node.config.overlay.secret_scanner import SecretScanner
 from onebaton.node.config.overlay.syntax import (
     REFERENCE,
     Changes,
@@ -84,7 +84,10 @@ def _is_fetched(name: str, file: File) -> bool:
 
 
 def fetch_edits(
-    overlay: Overlay, servers: Sequence[ServerFiles], besides: Collection[str] = ()
+    overlay: Overlay,
+    servers: Sequence[ServerFiles],
+    scanner: SecretScanner,
+    besides: Collection[str] = (),
 ) -> tuple[Overlay, list[str]]:
     """Returns the overlay with the edits, and a warning for each one that was left out."""
     result, warnings = dict(overlay), []
@@ -98,6 +101,8 @@ def fetch_edits(
                 if syntax.matches(wanted.get(key), value):
                     continue
                 problem = _find_obstacle(servers, name, key, value)
+                if value is not None and scanner.may_hold_secret(f"{key} = {value}"):
+                    problem = "it may hold a secret"
                 if server.applied.overlay and wanted.get(key) != former.get(key):
                     problem = f"the repository changes it too, to another value than {server.name}"
                 if value is not None and REFERENCE.search(wanted.get(key) or ""):
@@ -113,9 +118,17 @@ def fetch_edits(
     return result, [*dict.fromkeys(warnings)]
 
 
+def advise_review(paths: Iterable[object]) -> Iterator[str]:
+    """Ask the operator to read each of these fetched files: no search finds every secret."""
+    return (f"review {path} before you commit it: it may still hold a secret" for path in paths)
+
+
+def list_fetched_scripts(before: Overlay, after: Overlay) -> list[str]:
+    changed = (name for name in after if after[name] != before.get(name))
+    return sorted(name for name in changed if after[name].is_script)
+
+
 def _find_obstacle(servers: Sequence[ServerFiles], name: str, key: Key, value: str | None) -> str:
-    if value is not None and re.search(SUSPECTED_SECRET, f"{key} = {value}", re.IGNORECASE):
-        return "it may hold a secret"
     addresses = {*re.findall(r"[\d.]+", value or "")} - {"127.0.0.1"}
     if any(addresses.intersection(server.edited.addresses) for server in servers):
         return "it has the address of one server"

@@ -31,6 +31,10 @@ class Entry:
     text: str
     is_executable: bool = False
 
+    @property
+    def is_script(self) -> bool:
+        return self.is_executable or self.text.startswith("#!")
+
 
 #: By the path on a node, without the leading slash.
 Overlay = Mapping[str, Entry]
