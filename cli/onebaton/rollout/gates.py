@@ -63,6 +63,8 @@ def one_leader(situation: Situation) -> Iterator[Finding]:
 
 
 def _how_to_unmask(situation: Situation) -> str:
+    if twice := {m.server.name for m in situation.world.members if _is_listed_twice(situation, m)}:
+        return f" Do not start {', '.join(sorted(twice))}, which the zone lists more than once."
     masked = [m.host.name for m in situation.world.members if is_stopped_and_masked(m)]
     if not masked:
         return ""
@@ -220,11 +222,16 @@ def steering(situation: Situation) -> Iterator[Finding]:
 
 def unhealthy(situation: Situation) -> Iterator[tuple[Member, Finding]]:
     for member in situation.world.members:
-        if parked(member) and not situation.is_replaced(member):
+        if _is_listed_twice(situation, member):
+            if member is _list_entries(situation, member)[-1]:
+                yield member, _listed_twice_finding(situation, member)
+        elif parked(member) and not situation.is_replaced(member):
             yield member, parked_finding(member)
     limit = situation.desired.gates.max_lag_records
     for member in situation.down:
         if member is situation.interrupted or member in situation.exchanged or parked(member):
+            continue
+        if _is_listed_twice(situation, member):
             continue
         # Without a leader no server counts as caught up; the gate one_leader reports that.
         if situation.leader is None and member.raft is not None:
@@ -245,6 +252,43 @@ def unhealthy(situation: Situation) -> Iterator[tuple[Member, Finding]]:
                 _how_to_heal(situation, member),
             ),
         )
+
+
+def _list_entries(situation: Situation, member: Member) -> list[Member]:
+    """List the zone's servers that have this member's endpoint, including itself."""
+    return [m for m in situation.world.members if m.server.endpoint == member.server.endpoint]
+
+
+def _is_listed_twice(situation: Situation, member: Member) -> bool:
+    return len(_list_entries(situation, member)) > 1
+
+
+def _listed_twice_finding(situation: Situation, member: Member) -> Finding:
+    """Advise to remove an entry, never to start the server: it would answer for two voters."""
+    ids = [entry.server.id for entry in _list_entries(situation, member)]
+    own_id = member.facts.server_id if member.facts is not None else None
+    if member.raft is not None:
+        own_id = member.raft.server_id
+    others = [m for m in situation.world.members if m.server.id not in ids]
+    is_joining = situation.old_leads and member in situation.new and not situation.swaps
+    if situation.leader is None or not all(situation.counts(other) for other in others):
+        remedy = "Make all other servers healthy first, then run `onebaton doctor`."
+    elif is_joining and situation.quorum.holds:
+        remedy = "Run `onebaton abort`, which removes all of its entries. Then roll out again."
+    elif own_id in ids and situation.quorum.holds:
+        surplus = max(number for number in ids if number != own_id)
+        remedy = (
+            f"Its SERVER_ID is {own_id}, so remove the other entry: `onezone server-del "
+            f"{situation.world.zone.id} {surplus}`."
+        ) + warn_of_repeated_deletion(situation.desired.role)
+    else:
+        remedy = 'See "A server is listed twice" in docs/locking.md.'
+    return Finding(
+        "server-listed-twice",
+        f"the zone lists {member.server.name} more than once",
+        f"the servers {', '.join(map(str, ids))} have the endpoint {member.server.endpoint}",
+        f"Do not start or restart oned there: one machine would count as two voters. {remedy}",
+    )
 
 
 def _how_to_heal(situation: Situation, member: Member) -> str:
