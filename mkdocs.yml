@@ -59,6 +59,7 @@ nav:
       - Troubleshooting: troubleshooting.md
       - Doctor and drift: health.md
       - Day-two operations: day-two.md
+      - One run at a time: locking.md
       - Configuration and hooks: configuration.md
       - Secrets: secrets.md
       - Staging clones: clones.md

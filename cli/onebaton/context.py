@@ -55,6 +55,7 @@ from onebaton.node.drivers.hypervisors import SshHypervisors
 from onebaton.node.frontend import SshFrontEnds
 from onebaton.node.inspection.facts import Examiner
 from onebaton.node.inspection.references import find_references
+from onebaton.node.lock_files import SshLockFiles
 from onebaton.node.seeding.seed import Seeding
 from onebaton.node.seeding.seed_pipes import SeedByPipes
 from onebaton.node.seeding.seed_s3 import S3Staging, SeedInParts
@@ -67,6 +68,7 @@ from onebaton.ports import (
     Databases,
     Dumps,
     Hypervisors,
+    LockFiles,
     Platform,
     Reporter,
     SingleFrontEnd,
@@ -80,6 +82,7 @@ from onebaton.rollout.staging.hooks import run_program
 from onebaton.state.lock import Lock, held
 from onebaton.state.secrets import resolve, withhold_secret_env
 from onebaton.state.store import DirectoryStore
+from onebaton.state.zone_lock import ZoneLock
 from onebaton.zone.api import OneZone, session_of
 from onebaton.zone.divergence import DivergenceCheck
 from onebaton.zone.probe import Probe
@@ -112,6 +115,7 @@ class Context(contextlib.ExitStack):
     clock = SystemClock()
     #: The change that holds the zone's lock.
     run: "Run | None" = None
+    zone_lock: ZoneLock | None = None
 
     def __init__(self, options: Options, reporter: Reporter, confirm: Confirm) -> None:
         super().__init__()
@@ -189,9 +193,13 @@ class Context(contextlib.ExitStack):
         return open_notes(self.store, DirectoryStore(self.config.local_directory))
 
     def hold_lock(self, command: str) -> contextlib.AbstractContextManager[Lock]:
-        """Lock the zone; other runs are shown ``command``, the words without options."""
+        """Lock the state; other runs are shown ``command``, the words without options."""
         line = self.options.command_line(command)
         return held(self.store, self.clock, self.reporter, line, break_lock=self.options.break_lock)
+
+    @cached_property
+    def lock_files(self) -> LockFiles:
+        return SshLockFiles(self.ssh)
 
     @property
     def backup_settings(self) -> BackupConfig:
@@ -556,8 +564,12 @@ class Context(contextlib.ExitStack):
         if not self.removal.gives_up_all and self.config.clone is None:
             self.courier.clear_for_removal(nodes)
         self.removal.clear(nodes)
+        if self.zone_lock is not None:
+            self.zone_lock.require()
         for check in self.removal_checks:
             check()
+        if self.zone_lock is not None:
+            self.zone_lock.forget([node.host for node in nodes])
 
     def find_servers(self) -> tuple[SshTarget | None, Sequence[SshTarget]]:
         """The leader's machine and those of all servers; without a leader, the running nodes."""

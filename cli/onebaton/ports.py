@@ -80,6 +80,16 @@ class Store(Protocol):
         """All keys that start with ``prefix``, sorted."""
 
 
+class LockFiles(Protocol):
+    """The zone's lock: one line of text on each machine, until that machine restarts."""
+
+    def read(self, host: SshTarget) -> str:
+        """Return the line; empty if there is none."""
+
+    def replace(self, host: SshTarget, expected: str, content: str) -> str:
+        """Write atomically if the line still is ``expected``; return what it is afterwards."""
+
+
 # Machines and their images
 
 

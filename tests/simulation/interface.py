@@ -44,6 +44,7 @@ from onebaton.rollout.progress import RolloutRecord, SwitchoverRecord
 from onebaton.rollout.staging.progress import Progress
 from onebaton.state.journal import Entry
 from onebaton.state.lock import Owner
+from onebaton.state.zone_lock import LockRecord
 from onebaton.views import BackupRow, RehearsalView, ReportView, RollbackView
 
 ROOT = Path(__file__).parents[2]
@@ -79,6 +80,7 @@ INPUTS = {
     "file:replace": Replacement,
     "file:clone": Clone,
     "file:lock": Owner,
+    "file:zone-lock": LockRecord,
     "file:journal": Entry,
     "file:backup": backup.LatestBackup,
     "file:restore": RestoreRecord,

@@ -1,6 +1,6 @@
 """The journal of each run: what was in progress when it ended.
 
-No decision depends on it, because every run observes the cluster first. It holds no secrets.
+No step depends on it, because every run observes the cluster first. It holds no secrets.
 """
 
 import json
@@ -52,11 +52,15 @@ def read(store: Store, run: str) -> Iterator[Entry]:
 
 def current_step(store: Store, *, since: float) -> str:
     """Describe the step in progress, if any; entries before ``since`` belong to earlier runs."""
-    key = max(store.keys("journal/"), default="")
-    entry = _read_entry(store, key) if key else None
+    entry = read_last(store)
     if entry is None or entry.event != "started" or entry.at < since:
         return ""
     return entry.text
+
+
+def read_last(store: Store) -> Entry | None:
+    key = max(store.keys("journal/"), default="")
+    return _read_entry(store, key) if key else None
 
 
 def runs(store: Store) -> tuple[str, ...]:

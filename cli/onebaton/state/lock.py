@@ -1,4 +1,4 @@
-"""The lock that lets only one run at a time change a cluster.
+"""The lock that lets only one run at a time use a state; ``zone_lock.py`` extends it to the zone.
 
 The lock is an object created only if absent. It is taken over, with a warning, if its owner was a
 local process that provably ended: the pid is unused or reused, or the machine rebooted. Any other
@@ -14,7 +14,7 @@ import json
 import os
 import secrets
 import socket
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 from pathlib import Path
@@ -58,7 +58,7 @@ class Owner:
     @property
     def is_here(self) -> bool:
         """Whether this process can see the owner's process, if that still runs."""
-        me = _this_process()
+        me = this_process()
         return (self.host, _boot(self), self.namespace) == (me.host, _boot(me), me.namespace)
 
 
@@ -66,14 +66,20 @@ class Owner:
 class Lock:
     store: Store
     content: bytes
+    owner: Owner
 
     def require(self) -> None:
         """Raise :class:`LockedError` if another run has broken the lock."""
         if self.store.read(KEY) != self.content:
-            raise LockedError(
-                "another run broke this run's lock; nothing more was done",
-                resolution="Wait for the other run to finish; `onebaton status` shows the zone.",
-            )
+            raise explain_broken()
+
+
+def explain_broken(successors: Sequence[Owner] = ()) -> LockedError:
+    return LockedError(
+        "another run broke this run's lock; nothing more was done",
+        details=[str(owner) for owner in successors],
+        resolution="Wait for the other run to finish; `onebaton status` shows the zone.",
+    )
 
 
 @contextlib.contextmanager
@@ -84,22 +90,20 @@ def held(
 
     :param break_lock: take it from that run, unless the run has just started.
     """
-    me = _this_process(command, clock.now())
+    me = this_process(command, clock.now())
     content = json.dumps(asdict(me)).encode()
     while not store.create(KEY, content):
         found = store.read(KEY)
         if found is None:
             continue  # released between the two calls
         other = _owner(found)
-        is_young = abs(clock.now() - other.at) < YOUNG_S
-        if not _is_provably_dead(other, me) and (is_young or not break_lock):
-            raise _locked(other, command, break_lock=break_lock)
+        require_takeable(other, me, clock.now(), break_lock=break_lock)
         # This replaces only the lock that was read: if two runs take it over, one succeeds.
         if store.replace(KEY, found, content):
             reporter.warn(f"took over the lock of {other}")
             break
     try:
-        yield Lock(store, content)
+        yield Lock(store, content, me)
     except BaseException:
         # Report the first error, not the release's. A stale lock is taken over after this process
         # ends.
@@ -107,6 +111,13 @@ def held(
             _release(store, content)
         raise
     _release(store, content)
+
+
+def require_takeable(other: Owner, me: Owner, now: float, *, break_lock: bool) -> None:
+    """Raise LockedError unless the other run has provably ended, or its lock may be broken."""
+    is_young = abs(now - other.at) < YOUNG_S
+    if not is_provably_dead(other, me) and (is_young or not break_lock):
+        raise _locked(other, me.command, break_lock=break_lock)
 
 
 def _locked(other: Owner, command: str, *, break_lock: bool) -> LockedError:
@@ -135,10 +146,10 @@ def holder(store: Store) -> Owner | None:
     """Return the lock's owner; ``None`` if it is free, or its owner has certainly ended."""
     found = store.read(KEY)
     owner = _owner(found) if found is not None else None
-    return None if owner is None or _is_provably_dead(owner, _this_process()) else owner
+    return None if owner is None or is_provably_dead(owner, this_process()) else owner
 
 
-def _this_process(command: str = "", at: float = 0.0) -> Owner:
+def this_process(command: str = "", at: float = 0.0) -> Owner:
     return Owner(
         user=getpass.getuser(),
         host=socket.gethostname(),
@@ -166,7 +177,7 @@ def _owner(content: bytes) -> Owner:
     )
 
 
-def _is_provably_dead(owner: Owner, me: Owner) -> bool:
+def is_provably_dead(owner: Owner, me: Owner) -> bool:
     if owner.host != me.host:
         return False
     if _boot(owner) != _boot(me):

@@ -31,13 +31,14 @@ from onebaton.rollout.runner import Runner
 from onebaton.rollout.signals import StopRequests
 from onebaton.rollout.steps.step import StepContext
 from onebaton.state.journal import Journal
-from onebaton.state.lock import Lock
+from onebaton.state.zone_lock import ZoneLock
 from onebaton.usecases.forecast import Forecast, read_durations
 from onebaton.usecases.interrupted import RecoveryRun
+from onebaton.usecases.locking import LockCheckingGuard, lock_zone
 from onebaton.usecases.observation import observe, observe_once, read_alert
 from onebaton.usecases.operation_steps import DeliverResults, RecoverOperations
 from onebaton.usecases.operation_wait import OperationWait
-from onebaton.usecases.state_copy import StateCopy
+from onebaton.usecases.state_copy import StateCopy, require_current_state
 from onebaton.usecases.target import Target
 from onebaton.views import ClosingNote, GapRow, ReportView
 
@@ -50,7 +51,7 @@ class Change:
     :param command: its words without options, which resume it after an interruption.
     """
 
-    def __init__(self, context: Context, lock: Lock, command: str) -> None:
+    def __init__(self, context: Context, lock: ZoneLock, command: str) -> None:
         self.context, self.lock, self.command = context, lock, command
         self.resume_command = context.options.command_line(command)
         self.target = Target(context)
@@ -155,7 +156,7 @@ class Change:
         ctx = self._make_locked_context()
         if probed != "nothing" and context.config.clone is None:
             tools = context.operations, context.courier, ctx.clock, ctx.reporter
-            ctx = replace(ctx, guard=DowntimeGuard(*tools, ctx.deadline_factor))
+            ctx = replace(ctx, guard=LockCheckingGuard(*tools, ctx.deadline_factor, lock=self.lock))
         probing = contextlib.nullcontext() if probed == "nothing" else context.open_probe()
         with probing as probe:
             if probe is not None:
@@ -310,7 +311,8 @@ class Change:
 @contextlib.contextmanager
 def begin_change(context: Context, command: str) -> Iterator[Change]:
     context.platform.check()
-    with context.hold_lock(command) as lock:
+    with lock_zone(context, command) as lock:
+        require_current_state(context, command, lock.hosts)
         change = Change(context, lock, command)
         try:
             with change.state_copy.updating(lock.require):

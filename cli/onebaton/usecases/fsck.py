@@ -6,6 +6,7 @@ from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError
 from onebaton.model.node import SshTarget
 from onebaton.node.cutover.repair import by_subject, subject_of
+from onebaton.usecases.locking import lock_zone
 from onebaton.usecases.observation import observe
 from onebaton.util.plural import plural
 
@@ -19,7 +20,7 @@ def check_database(context: Context, *, repair: bool) -> tuple[list[str], bool]:
     if not repair:
         left = context.repairer.check(host)
         return [*_describe(context, left)] or ["fsck finds no error"], bool(left)
-    with context.hold_lock("fsck"):
+    with lock_zone(context, "fsck"):
         result = context.repairer.repair(host)
     lines = [*(f"repaired: {line}" for line in result.done), *_describe(context, result.left)]
     return lines or ["fsck finds no error"], bool(result.left)

@@ -37,6 +37,7 @@ def observe_once(context: Context, *, with_rate: bool = False, for_rollback: boo
     observer = replace(_observer(context), rate_interval_s=interval_s, for_rollback=for_rollback)
     world = observer.observe()
     _require_own_machines(world, name)
+    _extend_lock(context, world)
     machines = tuple(
         dict.fromkeys([*(m.host for m in world.members), *(n.host for n in world.nodes)])
     )
@@ -53,9 +54,16 @@ def observe_zone_or_nodes(context: Context) -> World:
     def once() -> World:
         with contextlib.suppress(UnavailableError):
             return observe_once(context, with_rate=True)
-        return observe_nodes(context.platform, context.frontends)
+        world = observe_nodes(context.platform, context.frontends)
+        _extend_lock(context, world)
+        return world
 
     return _conclude(context, once)
+
+
+def _extend_lock(context: Context, world: World) -> None:
+    if context.zone_lock is not None:
+        context.zone_lock.follow(world)
 
 
 def _conclude(context: Context, once: Callable[[], World]) -> World:
@@ -97,11 +105,16 @@ def read_alert(context: Context, world: World) -> str:
     return describe_incompatible(survey_cloud(context, world, log_in="doubtful"), world)
 
 
+def read_servers(context: Context) -> tuple[Server, ...]:
+    """Read the zone's servers from the first one that answers, whether or not it leads."""
+    return _observer(context).first_answer()[0].servers
+
+
 def find_machines(context: Context) -> tuple[SshTarget, ...]:
     """The servers' machines and all other running nodes; if that fails, those seen last."""
     try:
         nodes = context.platform.nodes()
-        servers = _observer(context).first_answer()[0].servers
+        servers = read_servers(context)
     except OnebatonError as error:
         seen = context.notes.machines.load()
         if not seen:

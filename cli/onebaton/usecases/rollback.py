@@ -37,6 +37,7 @@ from onebaton.usecases.change import Change, begin_change, make_step_context
 from onebaton.usecases.driver_sync import follow_up_drivers
 from onebaton.usecases.forecast import read_rollback_durations
 from onebaton.usecases.host_run import HostRun
+from onebaton.usecases.locking import lock_zone
 from onebaton.usecases.observation import observe
 from onebaton.usecases.rollback_check import find_obstacles
 from onebaton.views import ClosingNote, ReportView
@@ -71,7 +72,7 @@ def roll_back(
             return change.report(title, notes=notes, nothing=notes)
     world = _observe(context)
     if has_open_decision(world.last_cutover):
-        with context.hold_lock(command):
+        with lock_zone(context, command):
             _require_unchanged(context, world.last_cutover)
             close_decision(make_step_context(context), world)
         world = _observe(context)

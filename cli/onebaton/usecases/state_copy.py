@@ -13,7 +13,7 @@ from onebaton.context import Context
 from onebaton.cutover.finalize import Finalize
 from onebaton.cutover.rehearse import REPORTS
 from onebaton.definition.records import OVERLAYS
-from onebaton.errors import OnebatonError
+from onebaton.errors import LockedError, OnebatonError
 from onebaton.image import catalogue
 from onebaton.model.node import Node, NodeState, SshTarget
 from onebaton.rollout.events import Event, Observed, StepBegun
@@ -22,6 +22,7 @@ from onebaton.rollout.steps.retire import Swap
 from onebaton.rollout.steps.step import Step
 from onebaton.state import journal
 from onebaton.state.store import Note, is_key
+from onebaton.usecases.locking import lock_zone
 
 _CUTOVER = "cutover.json"
 #: A copy replaces these, and its lack of one removes it.
@@ -34,12 +35,18 @@ _NOTES = (
 _DIRECTORIES = (OVERLAYS, catalogue.CHANNELS, catalogue.REVOKED)
 #: A copy adds to these.
 _ADDED = (*_DIRECTORIES, *catalogue.OF_AN_IMAGE, REPORTS)
-#: These commands always compare the numbers; the reading ones only without any image in the state.
-_DECIDING = (
-    *("plan", "rollout", "continue", "abort", "rehearse", "rollback", "finalize", "drift", "fsck"),
-    *("replace", "park", "unpark", "switchover", "recover", "verify", "hypervisors upgrade"),
-    *("bootstrap", "restore"),
+#: The notes that releases without a copy write and remove too.
+_EARLY_NOTES = (
+    *(_CUTOVER, "rollout.json", "stages.json", "replace.json", "switchover.json", "restore.json"),
+    *("cloud.json", "hypervisors.json", "names.json", "recovery.json", "backup.json"),
 )
+#: These commands do not take the copy of a run that is in progress.
+_CHANGING = (
+    *("rollout", "continue", "abort", "rehearse", "rollback", "finalize", "replace", "park"),
+    *("unpark", "switchover", "recover", "hypervisors upgrade", "bootstrap", "restore"),
+)
+#: These commands always compare the numbers; the reading ones only without any image in the state.
+_DECIDING = (*_CHANGING, "plan", "drift", "fsck", "verify")
 _READING = ("status", "doctor", "bake", "rebake", "inventory")
 
 
@@ -68,31 +75,73 @@ def recover_state(context: Context, command: str) -> None:
         return
     if not _is_supported(context):
         return
-    store, note, hosts = context.store, _serial_note(context), []
-    if command in _READING and any(store.keys(catalogue.IMAGES)):
+    if command in _READING and any(context.store.keys(catalogue.IMAGES)):
         return
+    hosts = []
     with contextlib.suppress(OnebatonError):  # the command itself reports that
         hosts = _list_running(context.platform.nodes())
+    if (newer := _find_newer_copy(context, hosts)) is None:
+        return
+    with lock_zone(context, command) if command in _CHANGING else context.hold_lock(command):
+        _take_copy(context, *newer)
+
+
+def require_current_state(context: Context, command: str, hosts: Sequence[SshTarget]) -> None:
+    """Refuse if another run has left a newer copy since :func:`recover_state` looked.
+
+    A command can wait for long between that and its lock, for instance at a prompt.
+    """
+    if not command.startswith(_CHANGING) or not _is_supported(context):
+        return
+    if newer := _find_newer_copy(context, [host for host in hosts if host.identity]):
+        raise LockedError(
+            "another run has changed the zone since this command began; nothing was changed",
+            details=[f"{newer[0].name} has a newer copy of the state"],
+            resolution="Run the same command again: it takes that copy first.",
+        )
+
+
+def _find_newer_copy(context: Context, hosts: Sequence[SshTarget]) -> tuple[SshTarget, int] | None:
+    """Find the node with the highest serial number, if that is higher than the state's."""
     answers = on_each(hosts, context.state_copies.read_serial) if hosts else {}
     serials = {host: serial for host, serial in answers.items() if isinstance(serial, int)}
     newest = max(serials, key=serials.__getitem__, default=None)
-    if newest is None or serials[newest] <= (note.load() or 0):
-        return
-    if note.load() is None and journal.runs(store):
-        # An earlier onebaton has worked with this state, and has not updated the copy.
-        note.save(serials[newest])
-        return
-    with context.hold_lock(command):
-        entries = context.state_copies.read(newest)
-        for key in (*_NOTES, *(k for k in entries if k.startswith(_ADDED) and is_key(k))):
-            if (former := store.read(key)) and former != entries.get(key):
-                store.write(f"superseded/{serials[newest]}/{key}", former)
-            if key in entries:
-                store.write(key, entries[key])
-            else:
-                store.delete(key)
-        note.save(serials[newest])
-    context.reporter.note(f"recovered the state from {newest.name}, which has a newer copy of it")
+    if newest is None or serials[newest] <= (_serial_note(context).load() or 0):
+        return None
+    return newest, serials[newest]
+
+
+def _take_copy(context: Context, host: SshTarget, serial: int) -> None:
+    """Write a node's copy into the state; of two versions, the other goes to ``superseded/``."""
+    store, entries = context.store, context.state_copies.read(host)
+    is_state_later = _was_used_after_copy(context, host)
+    for key in (*_NOTES, *(k for k in entries if k.startswith(_ADDED) and is_key(k))):
+        chosen, other = entries.get(key), store.read(key)
+        if is_state_later and (key in _EARLY_NOTES or other is not None):
+            chosen, other = other, chosen
+        if other and other != chosen:
+            store.write(f"superseded/{serial}/{key}", other)
+        if chosen is None:
+            store.delete(key)
+        else:
+            store.write(key, chosen)
+    _serial_note(context).save(serial)
+    if is_state_later:
+        context.reporter.warn(
+            f"an earlier onebaton used this state after {host.name} got its copy: the state keeps "
+            f"its own records, and those of the copy that differ are in superseded/{serial}/"
+        )
+    else:
+        context.reporter.note(f"recovered the state from {host.name}, which has a newer copy of it")
+
+
+def _was_used_after_copy(context: Context, host: SshTarget) -> bool:
+    """Whether a release that writes no copies has run with this state since the node got its."""
+    if _serial_note(context).load() is not None:
+        return False
+    if (last := journal.read_last(context.store)) is None:
+        return False
+    return context.clock.now() - last.at < context.state_copies.read_age_s(host)
 
 
 @dataclass

@@ -10,6 +10,7 @@ from onebaton.context import Context
 from onebaton.hypervisors.record import Records
 from onebaton.model.facts import Unknown
 from onebaton.report.status import StatusView, status_view
+from onebaton.usecases.locking import describe_holder
 from onebaton.usecases.observation import observe_once, read_alert, survey_zones
 from onebaton.usecases.rollback_check import RollbackNotes
 from onebaton.usecases.target import read_revoked
@@ -22,6 +23,7 @@ def open_status(context: Context) -> Callable[[], StatusView]:
 
 def _read_status(context: Context, rollback: RollbackNotes) -> StatusView:
     world, pending = observe_once(context), context.notes.read_pending()
+    pending = replace(pending, run=pending.run or describe_holder(context, world))
     progress = context.notes.stages.load() if pending.goal is not None else None
     view = status_view(
         world,

@@ -10,6 +10,7 @@ from tests.fakes.desired import ELSEWHERE, SLOTS
 from tests.fakes.examiner import FakeExaminer, sound
 from tests.fakes.hypervisors import FakeHypervisors
 from tests.fakes.simulated.cluster import PASSWORD, SOLO, VIP, SimulatedCluster
+from tests.fakes.simulated.lock_files import SimulatedLockFiles
 from tests.fakes.simulated.upkeep import NoSecretFiles, SimulatedJobs, SimulatedStateCopies
 from tests.fakes.store import MemoryStore
 
@@ -93,6 +94,7 @@ def context_class(cluster: SimulatedCluster, **ports: object) -> type[Context]:
         "find_edits": lambda _new, _old, _since: (),
         "find_references": lambda _hosts: (),
         "state_copies": SimulatedStateCopies(cluster),
+        "lock_files": SimulatedLockFiles(cluster),
         "jobs": SimulatedJobs(),
         "isolation": SimpleNamespace(isolate=lambda _host, _outside: None),
         "secret_files": NoSecretFiles(),

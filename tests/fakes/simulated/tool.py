@@ -39,6 +39,7 @@ from onebaton.rollout import signals
 from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.events import StepBegun
 from onebaton.rollout.steps.step import Step, StepContext
+from onebaton.state.lock import this_process
 from onebaton.usecases import change, observation
 from onebaton.views import ReportView
 
@@ -171,7 +172,9 @@ class Tool:
             password=Secret(PASSWORD),
             store=store,
             catalogue=_catalogue(cluster.images()),
-            hold_lock=lambda _: contextlib.nullcontext(SimpleNamespace(require=self.require_lock)),
+            hold_lock=lambda _: contextlib.nullcontext(
+                SimpleNamespace(require=self.require_lock, owner=this_process())
+            ),
             open_probe=self._open_probe,
             open_webhook=lambda: contextlib.nullcontext(staging.notices.append),
             run_hook=staging.hooks.run,

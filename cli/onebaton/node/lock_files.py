@@ -1,0 +1,32 @@
+"""The file of the zone's lock on each machine (:mod:`onebaton.state.zone_lock`)."""
+
+from dataclasses import dataclass
+
+from onebaton import shell
+from onebaton.errors import StepFailedError
+from onebaton.model.node import SshTarget
+from onebaton.node.access.ssh import Ssh
+from onebaton.state.zone_lock import FILE
+
+TIMEOUT_S = 10.0
+
+
+@dataclass(frozen=True)
+class SshLockFiles:
+    ssh: Ssh
+    file: str = FILE
+
+    def read(self, host: SshTarget) -> str:
+        script = f"[ ! -e {self.file} ] || cat {self.file}"
+        return self.ssh.run(host, script, timeout_s=TIMEOUT_S, what="reading the lock").stdout
+
+    def replace(self, host: SshTarget, expected: str, content: str) -> str:
+        script = shell.script("node/replace_lock.sh", file=self.file)
+        lines = f"{expected.rstrip()}\n{content}\n".encode()
+        done = self.ssh.run(host, script, stdin=lines, timeout_s=TIMEOUT_S, what="writing the lock")
+        if done.stdout == expected != content:
+            raise StepFailedError(
+                f"{self.file} on {host.name} was not written by onebaton",
+                resolution="Make sure that no other run is in progress, then remove the file.",
+            )
+        return done.stdout
