@@ -29,7 +29,7 @@ from onebaton.localfiles.adapter import SshDisks
 from onebaton.localfiles.mover import Mover
 from onebaton.localfiles.notes import FileNotes
 from onebaton.localfiles.ports import Disks
-from onebaton.localfiles.removal import RemovalGuard
+from onebaton.localfiles.removal import Added, RemovalGuard
 from onebaton.model.federation import Peer
 from onebaton.model.finding import Finding
 from onebaton.model.losses import AcceptedLosses
@@ -542,7 +542,9 @@ class Context(contextlib.ExitStack):
     @cached_property
     def mover(self) -> Mover:
         is_clone = self.config.clone is not None
-        return Mover(self.disks, self.reporter, FileNotes(self.store), is_clone)
+        return Mover(
+            self.disks, self.reporter, FileNotes(self.store), is_clone, self.accepted.items
+        )
 
     @cached_property
     def removal(self) -> RemovalGuard:
@@ -550,8 +552,8 @@ class Context(contextlib.ExitStack):
             self.mover,
             lambda: self.frontends.configuration,
             self.find_servers,
+            self._list_kept,
             self._list_added,
-            self.accepted.items,
             is_vanished_safe=self.config.platform.kind == "podman",
         )
 
@@ -584,13 +586,15 @@ class Context(contextlib.ExitStack):
                     return hosts.get(status.server_id), [*hosts.values()]
         return None, [node.host for node in nodes if node.state is NodeState.RUNNING]
 
-    def _list_added(self, hosts: Sequence[SshTarget]) -> list[str]:
+    def _list_kept(self) -> list[SshTarget]:
+        record, nodes = self.notes.cutover.load(), self.platform.nodes()
+        return [machine_of(server, nodes) for server in record.kept_servers] if record else []
+
+    def _list_added(self, hosts: Sequence[SshTarget]) -> Added:
         from onebaton.adoption.inventory import list_edited_paths
 
         inventory = self.take_inventory(hosts)
-        for name, why in inventory.unread.items():
-            self.mover.warn(f"only OpenNebula's own files on {name} were checked for edits: {why}")
-        return list_edited_paths(inventory, self.config)
+        return list_edited_paths(inventory, self.config), inventory.unread
 
     # The operator's own systems
 

@@ -49,7 +49,7 @@ SHARED_OPTIONS = {
     "images show": "json",
     "inventory": "",
     "logs": "clone",
-    "park": "clone interrupt_operations break_lock yes json",
+    "park": "clone accept_loss interrupt_operations break_lock yes json",
     "plan": "clone version cut accept_loss json",
     "rebake": "version break_lock json",
     "rehearse": "clone version accept_loss break_lock json",

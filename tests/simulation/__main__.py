@@ -1,6 +1,7 @@
 """``python -m tests.simulation --seeds 0:20000``: plays schedules and prints those that fail.
 
-``--seed N`` plays one, with its schedule and how the tool ended each time.
+``--seed N`` plays one, with its schedule and how the tool ended each time. With ``--sequences``,
+each seed is one of the random sequences of commands among users' disks.
 """
 
 import argparse
@@ -59,8 +60,11 @@ class Tally:
         self.fallen += other.fallen
 
 
-def play_seed(seed: int, *tell: Callable[[str], None], federated: bool) -> list[Outcome]:
-    if federated:
+def play_seed(seed: int, *tell: Callable[[str], None], kind: str) -> list[Outcome]:
+    if kind == "sequences":
+        done = play_sequence(seed, *tell)
+        return [Outcome(end="ended early" if done["ended early"] else "complete", fallen=done)]
+    if kind == "federated":
         return [play_federated(seed, *tell)]
     front_ends = play(drawn(seed), *tell)
     if seed % EVERY == 2:
@@ -70,14 +74,14 @@ def play_seed(seed: int, *tell: Callable[[str], None], federated: bool) -> list[
     return [front_ends] if seed % EVERY else [front_ends, play_hosts(seed, *tell)]
 
 
-def play_seeds(seeds: Iterable[int], *, federated: bool = False) -> Tally:
+def play_seeds(seeds: Iterable[int], *, kind: str = "") -> Tally:
     """Play some schedules, one after the other."""
     parallel.ThreadPoolExecutor = AtOnce
     tally = Tally()
     for seed in seeds:
         tally.played += 1
         try:
-            outcomes = play_seed(seed, federated=federated)
+            outcomes = play_seed(seed, kind=kind)
         except Exception as error:  # noqa: BLE001 - whatever it is, it is told with its seed
             tally.failed.append((seed, f"{type(error).__name__}: {error}"))
         else:
@@ -88,11 +92,11 @@ def play_seeds(seeds: Iterable[int], *, federated: bool = False) -> Tally:
     return tally
 
 
-def one(seed: int, *, federated: bool) -> int:
+def one(seed: int, *, kind: str) -> int:
     parallel.ThreadPoolExecutor = AtOnce
     print(drawn(seed))
     try:
-        outcomes = play_seed(seed, print, federated=federated)
+        outcomes = play_seed(seed, print, kind=kind)
     except Exception:  # noqa: BLE001 - told as it is
         traceback.print_exc()
         return 1
@@ -100,7 +104,7 @@ def one(seed: int, *, federated: bool) -> int:
     return 0
 
 
-def many(seeds: range, jobs: int, *, stop_after: int, federated: bool) -> int:
+def many(seeds: range, jobs: int, *, stop_after: int, kind: str) -> int:
     """Play them all, in several processes; the exit status.
 
     ^C and SIGTERM end it early, with what was found until then.
@@ -111,7 +115,7 @@ def many(seeds: range, jobs: int, *, stop_after: int, federated: bool) -> int:
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         with Pool(jobs, initializer=leave_signals_to_the_parent) as pool:
-            for tally in pool.imap(partial(play_seeds, federated=federated), chunks):
+            for tally in pool.imap(partial(play_seeds, kind=kind), chunks):
                 total.add(tally)
                 for seed, why in tally.failed:
                     print(f"seed {seed}: {why[:300]}", flush=True)
@@ -159,14 +163,13 @@ def main() -> int:
     parser.add_argument("--seeds", default="0:20000", help="first:last+1")
     parser.add_argument("--jobs", type=int, default=os.cpu_count())
     parser.add_argument("--stop-after", type=int, default=20)
-    parser.add_argument("--federated", action="store_true", help="as a master or a slave")
+    for kind, text in (("federated", "as a master or a slave"), ("sequences", "of commands")):
+        parser.add_argument(f"--{kind}", dest="kind", action="store_const", const=kind, help=text)
     given = parser.parse_args()
     if given.seed is not None:
-        return one(given.seed, federated=given.federated)
+        return one(given.seed, kind=given.kind)
     first, last = map(int, given.seeds.split(":"))
-    return many(
-        range(first, last), given.jobs, stop_after=given.stop_after, federated=given.federated
-    )
+    return many(range(first, last), given.jobs, stop_after=given.stop_after, kind=given.kind)
 
 
 if __name__ == "__main__":

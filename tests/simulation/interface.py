@@ -27,6 +27,7 @@ from onebaton.hypervisors.record import MaintenanceRecord
 from onebaton.hypervisors.status import HostsView
 from onebaton.image.catalogue import Channel, ImageRow, ImageView, PackageRow, Revocation
 from onebaton.localfiles.model import Owner as FileOwner
+from onebaton.localfiles.model import SetAside
 from onebaton.main import COMMANDS
 from onebaton.model.cutover import CutoverRecord
 from onebaton.model.image import Image
@@ -93,6 +94,7 @@ INPUTS = {
     "file:definitions": NodeRecord,
     "file:overlay": Applied,
     "file:local-files": FileOwner,
+    "file:set-aside": SetAside,
     "file:machines": SshTarget,
 }
 #: Marks a key or an option that cannot be left out.

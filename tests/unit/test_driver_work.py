@@ -2,12 +2,12 @@
 
 import pytest
 
-from onebaton.localfiles.adapter import parse_usage
-from onebaton.localfiles.model import Directory, Entry
+from onebaton.localfiles.model import Directory
+from onebaton.localfiles.parsing import parse_usage
 
-IMAGES = "image\t1\tbase\t/ds/base\nimage\t2\tdata\t/ds/data\nchanging\t8\t/ds/data\t7\n"
+IMAGES = "image\t1\tbase\t1\t/ds/base\nimage\t2\tdata\t1\t/ds/data\nchanging\t8\t/ds/data\t7\n"
 CHANGED = ("7", "8", "base", "data", "data.snap", "tmp.x")
-HISTORY = frozenset({Entry("notes", "1"), *(Entry(n, v) for n in CHANGED for v in "12")})
+SUPERSEDED = {(name, "1"): 0 for name in CHANGED}
 
 
 @pytest.mark.parametrize(
@@ -22,5 +22,5 @@ HISTORY = frozenset({Entry("notes", "1"), *(Entry(n, v) for n in CHANGED for v i
     ],
 )
 def test_only_what_a_driver_may_change_is_deferred(rows, deferred):
-    work, directory = parse_usage(IMAGES + rows, "").work, Directory(history=HISTORY)
+    work, directory = parse_usage(IMAGES + rows, "").work, Directory(superseded=SUPERSEDED)
     assert [name for name in (*CHANGED, "notes") if work.defers(name, directory)] == deferred

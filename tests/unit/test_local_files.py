@@ -1,128 +1,194 @@
-"""Which entries are copied and hidden, for each combination of versions and histories."""
+"""Which version of an entry is used, hidden, kept and removed."""
 
 from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
 
-from onebaton.localfiles.adapter import parse_usage
-from onebaton.localfiles.model import Directory, Entry, Listing, Owner, Transfer, Usage
-from onebaton.localfiles.rules import Comparison, list_new_history, name_conflict
-from onebaton.localfiles.transfers import Link
+from onebaton.errors import UnavailableError
+from onebaton.localfiles.model import Copy, Directory, Entry, Listing, Owner
+from onebaton.localfiles.parsing import parse_moves, parse_usage
+from onebaton.localfiles.rules import Survey
+from onebaton.localfiles.transfers import Comparison
+from onebaton.localfiles.usage import Move, Usage
 from onebaton.model.node import SshTarget
 
 PATH = "/var/lib/one/datastores/0"
-A, B = Entry("12", "a"), Entry("12", "b")
-UNUSED, NEEDED = Usage(), Usage({f"{PATH}/12": Owner("vm:12", "web", f"{PATH}/12")})
+LEADER, NODE, ADOPTED = SshTarget("a1", "", "1"), SshTarget("a2", "", "2"), SshTarget("fe", "")
+MOVE = Move(left=100, begin=200, end=210)
+OLD, LAST = Entry("12", "old", 0, 50, 45), Entry("12", "last", 0, 205, 190)
+VM, IMAGE = Owner("vm:12", "web", f"{PATH}/12"), Owner("image:3", "data", f"{PATH}/abc")
+UNDEPLOYED = Usage({VM.path: VM}, vms={"12": "web"}, systems=frozenset({PATH}), moves={VM.id: MOVE})
+RUNNING = replace(UNDEPLOYED, owners={}, hosts={"kvm1": frozenset({"12"})})
+SAVED = Usage({IMAGE.path: IMAGE}, moves={IMAGE.id: MOVE})
 
 
-def has(entry, *earlier):
-    entries = {entry.name: entry} if entry else {}
-    return Directory(entries=entries, history=frozenset({*entries.values(), *earlier}))
+def has(*entries, superseded=(), **more):
+    return Directory(
+        entries={entry.name: entry for entry in entries if not entry.is_hidden},
+        hidden=tuple(entry for entry in entries if entry.is_hidden),
+        superseded={(entry.name, entry.version): entry.written for entry in superseded},
+        **more,
+    )
 
 
-def compare(leader, other, usage=UNUSED):
-    sides = (Listing({PATH: d}, frozenset({name})) for d, name in ((leader, "fe1"), (other, "fe2")))
-    return Comparison(PATH, *sides, usage)
+def hidden(entry):
+    return replace(entry, place=".onebaton/copies/1")
 
 
-def decide(found):
-    return [*found.list_to_send()], [*found.list_to_fetch()], found.list_deleted()
+def survey(usage, leader, other, host=NODE, **more):
+    sides = {LEADER: leader, host: other}
+    listings = {h: Listing(h, {PATH: one}, frozenset({h.name})) for h, one in sides.items()}
+    return Survey(LEADER, listings, usage, own=frozenset({PATH}), **more)
+
+
+def versions(copies):
+    return [copy.entry.version for copy in copies]
 
 
 @pytest.mark.parametrize(
-    ("leader", "other", "sent", "fetched", "deleted"),
+    ("written", "modified", "as_vm", "as_image"),
     [
-        (has(A), has(A), [], [], []),
-        (has(A), has(None), [Transfer(A, "12")], [], []),
-        (has(None), has(A), [], [Transfer(A, "12")], []),
-        (has(B, A), has(A), [Transfer(B, "12", "a")], [], []),
-        (has(A), has(B, A), [], [Transfer(B, "12", "a")], []),
-        (has(None, A), has(A), [], [], [A]),
-        (has(None, A), has(B, A), [], [Transfer(B, "12")], []),
-        (
-            has(A),
-            has(B),
-            [Transfer(A, "12", "b", name_conflict(B))],
-            [Transfer(B, name_conflict(B))],
-            [],
+        pytest.param(205, 190, True, True, id="the move's result"),
+        pytest.param(205, 5, True, True, id="not written to, or the hypervisor's clock is behind"),
+        pytest.param(50, 45, False, False, id="an earlier move's result"),
+        pytest.param(50, 900, False, False, id="the same, and the hypervisor's clock is ahead"),
+        pytest.param(150, 45, False, False, id="an earlier version, copied while the VM ran"),
+        pytest.param(900, 45, False, False, id="an earlier version, copied later"),
+        pytest.param(900, 190, True, True, id="the last version, copied by hand"),
+        pytest.param(190, 190, True, False, id="the front-end is the hypervisor"),
+        pytest.param(0, 190, False, False, id="a spare of 0.3.0, which may be incomplete"),
+    ],
+)
+def test_the_last_move_says_which_copy_is_current(written, modified, as_vm, as_image):
+    vm, image = (Copy(NODE, PATH, Entry(n, "v", 0, written, modified)) for n in ("12", "abc"))
+    assert (UNDEPLOYED.is_current(vm), SAVED.is_current(image)) == (as_vm, as_image)
+
+
+@pytest.mark.parametrize(
+    ("usage", "leader", "other", "outdated", "used"),
+    [
+        (UNDEPLOYED, has(), has(hidden(OLD), LAST), [], ["last"]),
+        (UNDEPLOYED, has(), has(OLD), [], []),
+        (UNDEPLOYED, has(OLD), has(), ["old"], []),
+        (UNDEPLOYED, has(LAST), has(OLD), [], []),
+        (UNDEPLOYED, has(superseded=[LAST]), has(LAST), [], []),
+        (RUNNING, has(), has(LAST), [], []),
+        (RUNNING, has(LAST), has(), ["last"], []),
+        (RUNNING, has(LAST, is_own=False), has(), [], []),
+        (replace(RUNNING, moving={VM.path: VM}), has(OLD), has(LAST), [], []),
+    ],
+)
+def test_the_leader_uses_only_what_is_current_and_needed(usage, leader, other, outdated, used):
+    found = survey(usage, leader, other)
+    assert (versions(found.list_outdated()), versions(found.list_to_use())) == (outdated, used)
+
+
+@pytest.mark.parametrize(
+    ("usage", "leader", "is_removed"),
+    [
+        pytest.param(UNDEPLOYED, has(LAST, hidden(OLD), superseded=[OLD]), True, id="derived"),
+        pytest.param(RUNNING, has(hidden(OLD), superseded=[OLD]), True, id="resumed"),
+        pytest.param(UNDEPLOYED, has(LAST, hidden(OLD)), False, id="only older"),
+        pytest.param(UNDEPLOYED, has(hidden(OLD), superseded=[OLD]), False, id="all that is left"),
+        pytest.param(RUNNING, has(hidden(OLD), former={("12", "old")}), False, id="by 0.3.0"),
+        pytest.param(Usage(), has(hidden(OLD), former={("12", "old")}), True, id="no guest's"),
+        pytest.param(
+            RUNNING,
+            has(hidden(replace(OLD, written=205)), superseded=[OLD]),
+            False,
+            id="written again",
         ),
     ],
 )
-def test_only_a_version_that_the_other_has_seen_is_replaced(leader, other, sent, fetched, deleted):
-    assert decide(compare(leader, other)) == (sent, fetched, deleted)
+def test_a_version_is_either_superseded_or_set_aside(usage, leader, is_removed):
+    found = survey(usage, leader, has())
+    fates = versions(found.list_removable()), versions(found.list_set_aside())
+    assert fates == ((["old"], []) if is_removed else ([], ["old"]))
 
 
-def test_a_version_that_a_former_leader_has_set_aside_does_not_come_back_into_use():
-    former = has(B, Entry(name_conflict(A), "a"))
-    assert decide(compare(has(A), former, NEEDED))[1] == [Transfer(B, "12", "a", name_conflict(A))]
-    # A driver may be reading it.
-    assert decide(compare(has(A), former, UNUSED))[1] == [Transfer(B, name_conflict(B))]
-    # The operator has exchanged them.
-    assert decide(compare(has(A, B), former, NEEDED))[1] == []
+def test_an_image_without_proof_stays_in_use_only_if_no_later_one_can_exist():
+    old, last = replace(OLD, name="abc"), replace(LAST, name="abc")
+    alone = survey(SAVED, has(old), has())
+    assert (alone.list_outdated(), versions(alone.list_unproven())) == ([], ["old"])
+    unread = survey(SAVED, has(old), has(), unread={ADOPTED: UnavailableError("down")})
+    for found in (unread, survey(SAVED, has(old), has(last))):
+        assert (versions(found.list_outdated()), [*found.list_unproven()]) == (["old"], [])
 
 
-def test_only_an_adopted_leader_may_have_booted_a_copy_that_is_gone():
-    found, transfer = compare(has(None, A), has(B, A)), Transfer(B, "12")
-    assert found.find_at_risk([transfer], is_adopted=True) == {f"{PATH}/12"}
-    assert not found.find_at_risk([transfer], is_adopted=False)
-    arriving = replace(found, usage=parse_usage("arriving\t12\n", ""))
-    assert not arriving.find_at_risk([transfer], is_adopted=True)
+def test_the_disks_of_a_hypervisors_own_vms_are_never_touched():
+    deployed = replace(RUNNING, hosts={"fe": frozenset({"12"})})
+    found = survey(deployed, has(superseded=[LAST]), has(LAST), ADOPTED)
+    assert found.unused == Comparison(*found.listings.values(), deployed).theirs == {}
+    idle = replace(UNDEPLOYED, hosts={"fe": frozenset()})
+    assert survey(idle, has(LAST), has(LAST), ADOPTED).list_misleading() == []
+    # The database knows that hypervisor by another name.
+    assert survey(RUNNING, has(), has(replace(LAST, written=900)), ADOPTED).unused == {}
 
 
-def test_what_the_database_needs_never_counts_as_deleted():
-    found = compare(has(None, A), has(A), NEEDED)
-    assert decide(found) == ([], [Transfer(A, name_conflict(A))], [])
-    spares = Directory(spares=frozenset({"12", "13"}))
-    assert found.list_useless_spares(spares) == []
-    assert replace(found, usage=UNUSED).list_useless_spares(spares) == ["12"]
+@pytest.mark.parametrize("host", [NODE, ADOPTED])
+def test_a_follower_hides_a_vms_directory_unless_a_hypervisor_still_writes_to_it(host):
+    assert versions(survey(UNDEPLOYED, has(LAST), has(LAST), host).list_misleading()) == ["last"]
+    arriving = replace(RUNNING, arriving=frozenset({"12"}))
+    assert survey(arriving, has(), has(LAST), host).list_misleading() == []
+    assert survey(UNDEPLOYED, has(), has(LAST), host, kept={host}).list_misleading() == []
 
 
-@pytest.mark.parametrize("leader", [has(None), has(None, A), has(B, A), has(B)])
-def test_the_disks_of_a_hypervisors_own_vms_are_never_touched(leader):
-    assert decide(compare(leader, has(A), Usage(hosts={"fe2": frozenset({"12"})}))) == ([], [], [])
-    assert compare(leader, has(A), Usage(hosts={"fe2": frozenset()})).list_misleading() == []
-
-
-def test_a_follower_hides_any_vms_directory_unless_a_hypervisor_still_writes_to_it():
-    assert compare(has(A), has(A)).list_misleading() == [A]
-    assert compare(has(A), has(A), parse_usage("arriving\t12\n", "")).list_misleading() == []
-
-
-def test_history_follows_only_the_entry_itself():
-    assert list_new_history(has(B, A), has(None)) == []
-    assert list_new_history(has(B, A), has(B)) == list_new_history(has(None, A), has(None)) == [A]
-
-
-@pytest.mark.parametrize("now", [Entry("12", "c"), None], ids=["changed", "resumed"])
-def test_history_follows_an_entry_that_was_used_right_after_its_arrival(now):
-    assert list_new_history(has(B, A), has(now, B)) == [A]
-    assert list_new_history(has(B, A), has(now)) == []
+def test_an_adopted_machine_keeps_files_that_the_database_does_not_know():
+    assert survey(Usage(), has(), has(OLD), ADOPTED).unused == {}
 
 
 def test_a_directory_that_both_machines_have_mounted_is_left_alone():
     tokens = [""]
 
-    def list_files(_host, _also=(), token=""):
+    def list_files(host, token="", **_):
         tokens.append(token)
-        return Listing({PATH: replace(has(Entry("12", token)), token=tokens[-2])})
+        return Listing(host, {PATH: has(Entry("12", token), token=tokens[-2])})
 
-    leader, other = SshTarget("fe1", ""), SshTarget("fe2", "")
-    assert Link(SimpleNamespace(list_files=list_files), leader, other, print).compare(leader) == []
+    found = Comparison.read(SimpleNamespace(list_files=list_files), LEADER, NODE, leader=LEADER)
+    assert found.ours == found.theirs == {}
 
 
 def test_the_database_places_only_some_objects_on_the_front_end():
     rows = """\
-datastore|0|/var/lib/one//datastores/0|kvm1
-datastore|1|/var/lib/one//datastores/1|
+datastore|0|/var/lib/one//datastores/0|kvm1|1|ssh
+datastore|1|/var/lib/one//datastores/1||0|ssh
+datastore|2|/var/lib/one//datastores/2||1|qcow2
 host|localhost|4 5
-image|1|bridged|/var/lib/one//datastores/0/a
-image|2|local|/var/lib/one//datastores/1/b
-image|3|ceph|one/one-3
+image|1|bridged|0|/var/lib/one//datastores/0/a
+image|2|local|1|/var/lib/one//datastores/1/b
+image|3|ceph|1|one/one-3
+persistent|/taken|12
+persistent|/waiting|14
+existing|12|web|1|0
+existing|14|new|1|0
 vm|12|web|0|ssh
-vm|13|db|0|qcow2
+vm|13|db|2|qcow2
 """
     usage = parse_usage(rows.replace("|", "\t"), "192.0.2.1")
     assert [owner.id for owner in usage.owners.values()] == ["image:2", "vm:12"]
-    assert usage.describe("/var/lib/one/datastores/1/b.snap") == "image 2 (local)"
+    assert (usage.systems, usage.attached) == ({PATH}, {"/taken"})
     assert usage.hosts == {"192.0.2.1": {"4", "5"}}
+
+
+def test_the_last_move_is_read_from_the_history_records():
+    def times(prolog, begin=0, end=0):
+        return f"<PSTIME>{prolog}</PSTIME><ESTIME>{begin}</ESTIME><EETIME>{end}</EETIME>"
+
+    lines = {
+        f"record|12|0|10|{times(10, 50, 51)}",
+        f"record|12|2|100|{times(100)}",
+        f"record|12|10|150|{times(150, 200, 210)}",
+        f"record|12|11|300|{times(300)}",
+        f"record|13|0|10|{times(10, 50, 51)}",
+        f"record|14|0|10|{times(10)}",
+        f"terminated|3 4|10|{times(10, 50, 51)}",
+        f"terminated|3|100|{times(100, 200, 210)}",
+        "detached|4|400",
+    }
+    assert parse_moves([line.replace("|", "\t") for line in lines]) == {
+        "vm:12": MOVE,
+        "vm:13": Move(0, 50, 51),
+        "image:3": MOVE,
+        "image:4": Move(51, 400, 4000),
+    }

@@ -2,7 +2,7 @@
 
 from typing import Annotated
 
-from typer import Argument
+from typer import Argument, Option
 
 from onebaton import usecases
 from onebaton.commands.framework import Answer, Call, command, new_app
@@ -60,12 +60,30 @@ def replace(call: Call, node: Node) -> Answer:
 
 
 @command(app, "recover")
-def recover(call: Call) -> Answer:
+def recover(
+    call: Call,
+    use_copy: Annotated[
+        list[str] | None,
+        Option(
+            metavar="NAME",
+            help="Put this version of a disk or an image in use, although it may be outdated. "
+            "`doctor` lists the names and dates. Can be repeated.",
+        ),
+    ] = None,
+    discard_copy: Annotated[
+        list[str] | None,
+        Option(
+            metavar="NAME",
+            help="Delete this version that is set aside; `*` matches several. Can be repeated.",
+        ),
+    ] = None,
+) -> Answer:
     """Complete, repeat or fail the operations that a failover has interrupted.
 
-    It delivers the results of drivers that have outlived a planned leader change. Then it inspects
-    the hosts and datastores of each VM, image, backup job and service that a former
-    leader left in a transient state. Operations of the present leader are not touched. It asks
-    first if one began more than a day ago. The status is 1 if one needs your decision.
+    It delivers the results of drivers that have outlived a planned leader change, and gives the
+    leader the current disks and images from the other front-ends. Then it inspects the hosts and
+    datastores of each VM, image, backup job and service that a former leader left in a transient
+    state. Operations of the present leader are not touched. It asks first if one began more than a
+    day ago. The status is 1 if an operation or a disk needs your decision.
     """
-    return Answer(usecases.recover.recover_operations(call.obj))
+    return Answer(usecases.recover.recover_operations(call.obj, use_copy or (), discard_copy or ()))

@@ -307,7 +307,8 @@ class Rehearsal:
         view = self._check_consistency(source.host, host, view)
         start_s, pools = self._serve(host, source.server.address, after.rows)
         tables = compare(before, after, accepted)
-        forecast = estimate_offline(upgrade_s=upgrade.seconds, start_s=start_s)
+        local_files = self._estimate_files(source)
+        forecast = (*estimate_offline(upgrade_s=upgrade.seconds, start_s=start_s), *local_files)
         view = replace(
             view,
             log_index=log_index,
@@ -329,9 +330,18 @@ class Rehearsal:
         )
         found = (*refuse_losses(view, accepted), *refuse_shared_changes(view, self.desired.role))
         refusals = tuple(map(str, found))
-        view = self._with_proof(replace(view, refusals=refusals), proof, records_s)
+        view = self._with_proof(replace(view, refusals=refusals), proof, records_s, local_files)
         method, why = choose_method(self.desired.cut, view)
         return replace(view, way=method, why_this_way=why)
+
+    def _estimate_files(self, source: Member) -> tuple[PartRow, ...]:
+        """Time the cut's search for files that have changed since they were copied ahead."""
+        if source.facts is None or not source.facts.local_datastores:
+            return ()
+        begin = self.ctx.clock.monotonic()
+        count = len(self.ctx.mover.disks.read_stamps(source.host))
+        what = f"looking for changes in local disks and images ({count})"
+        return (PartRow(what, self.ctx.clock.monotonic() - begin, _MEASURED_HERE),)
 
     def _check_consistency(
         self, source: SshTarget, host: SshTarget, view: RehearsalView
@@ -388,7 +398,11 @@ class Rehearsal:
         return proof
 
     def _with_proof(
-        self, view: RehearsalView, proof: PremigrationProof, records_s: float
+        self,
+        view: RehearsalView,
+        proof: PremigrationProof,
+        records_s: float,
+        local_files: tuple[PartRow, ...],
     ) -> RehearsalView:
         view = replace(
             view,
@@ -408,6 +422,7 @@ class Rehearsal:
             batch_s=proof.seconds,
             preferred_s=self.desired.preferred_timeout_ms / 1000,
         )
+        forecast += local_files
         if self.ctx.tracks_changes:
             note = "the estimate includes reading all rows, which rollout.track_changes avoids"
             view = replace(view, notes=(*view.notes, note))

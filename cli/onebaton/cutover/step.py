@@ -13,7 +13,7 @@ from onebaton.cutover.old_generation import OldGeneration
 from onebaton.cutover.prepare import future_server
 from onebaton.cutover.standby import StandbyCut
 from onebaton.errors import RefusedError
-from onebaton.localfiles.mover import list_holders
+from onebaton.localfiles.surveying import Machines
 from onebaton.model.cutover import CutoverPhase, CutoverRecord, CutoverState
 from onebaton.model.facts import LogPosition
 from onebaton.model.world import World
@@ -114,9 +114,8 @@ class CutOver(Step):
             ctx.role.require_in_sync(with_tables=True)
             if world.solo is not None:
                 ctx.role.require_called_at_vip(world.solo.host)
-            if holders := list_holders(world):
-                ctx.mover.collect(leader_of(world).host, holders)
-                self._choose_method(ctx, world).files.copy_ahead()
+            ctx.mover.collect(Machines.of(world, leader_of(world).host))
+            self._choose_method(ctx, world).files.copy_ahead()
 
     def check(self, ctx: StepContext, world: World) -> bool:
         """An interrupted cut-over is always needed: it is finished or rolled back."""

@@ -44,6 +44,7 @@ class Checkup:
     :param rollback_obstacles: why a rollback cannot keep the writes; ``None`` without a cut-over.
     :param certificates: that each machine served at the time ``checked_at``.
     :param jobs: what happens to the servers' cron jobs and timers.
+    :param files: the disks and images that the leader lacks, and the versions that are set aside.
     """
 
     window_s: float
@@ -59,6 +60,7 @@ class Checkup:
     certificates: Mapping[str, Sequence[ServedCertificate] | Unknown] = field(default_factory=dict)
     checked_at: float = 0.0
     jobs: tuple[str, ...] = ()
+    files: tuple[Finding, ...] | Unknown = ()
 
     @property
     def carried(self) -> tuple[str, ...]:

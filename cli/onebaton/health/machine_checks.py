@@ -221,6 +221,17 @@ def datastores(case: DoctorInputs) -> Iterator[Finding]:
     yield seen(f"files on the own disk of {', '.join(places) or 'no machine'}")
 
 
+@check("copies", because="a failover can leave a disk behind, or two versions of it", blocks=False)
+def copies(case: DoctorInputs) -> Iterator[Finding]:
+    """The leader has the current version of each disk and image, and no other is set aside."""
+    found = case.checkup.files
+    if isinstance(found, Unknown):
+        yield from unknown(["disks and images"], found.reason)
+    else:
+        yield from found
+    yield seen("none is missing or set aside")
+
+
 def _uncopyable(name: str, machine: Examination) -> Iterator[Finding]:
     if machine.unreadable:
         yield Finding(

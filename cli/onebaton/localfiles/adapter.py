@@ -1,95 +1,157 @@
-"""The port ``Disks`` over ssh. Files travel by rsync, straight from machine to machine."""
+"""The port ``Disks`` over ssh."""
 
-import os
-import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from contextlib import suppress
-from dataclasses import dataclass
-from posixpath import dirname, normpath
+from dataclasses import dataclass, field, replace
 
-from onebaton.localfiles.model import (
-    Directory,
-    DriverWork,
-    Entry,
-    Listing,
-    Owner,
-    Transfer,
-    Usage,
-    stem_of,
-)
+from onebaton.localfiles.manifest import INCOMING, parse_manifest, plan_copy, require_space
+from onebaton.localfiles.model import VISIBLE, Copy, Listing, Owner, Superseded
+from onebaton.localfiles.parsing import parse_listing, parse_moves, parse_stamps, parse_usage
+from onebaton.localfiles.streaming import Stream, Streaming, join_paths
+from onebaton.localfiles.usage import Move, Usage
 from onebaton.model.node import SshTarget
 from onebaton.node.access.answers import parse_or_raise
-from onebaton.node.access.script_errors import explain_failure
-from onebaton.node.adapter import NodeAdapter
-from onebaton.process import ProgramError
-from onebaton.util.lists import group_rows, grouped
-from onebaton.zone.api import vm_state
+from onebaton.util.lists import grouped
 
 #: For a script that reads the names of all files, or the database's images.
 LIST_TIMEOUT_S = 120.0
-#: For one that deletes files, or waits until they are on the disk.
+#: For one that deletes files, waits until they are on the disk, or reads all history records.
 CHANGE_TIMEOUT_S = 1800.0
+#: History records of this age are read again, in case another leader's clock is behind.
+OVERLAP_S = 600
 LOGS = "/var/log/one"
 #: The podman module's ``remove-node.sh`` looks for it.
 RELEASED = "/var/lib/one/.onebaton-released"
-#: These transfer drivers do not move a stopped or undeployed VM to the front-end.
-_KEEPS_NOTHING = ("shared", "qcow2", "fs_lvm", "dummy")
-#: In these states a transfer driver may change a VM's directory, or its persistent images.
-_TRANSFERRING = ("PROLOG_RESUME", "PROLOG_UNDEPLOY", "EPILOG", "HOTPLUG", "DISK_", "CLEANUP")
-#: STATE of a VM, of an image, and of a marketplace app.
-_ACTIVE, _USED_PERSISTENT, _APP_LOCKED = 3, "8", "2"
-BAR_WIDTH = 20
-#: A line of rsync: bytes, per cent, speed.
-_PROGRESS = re.compile(r"([\d,]+) +(\d+)% +(\S+/s)")
+#: The image's ``onebaton-hide-disks.service`` runs it.
+BOOT_SCRIPT = "/var/lib/onebaton/hide-disks"
 
 
 @dataclass(frozen=True)
-class SshDisks(NodeAdapter):
-    def list_files(self, host: SshTarget, also: Collection[str] = (), token: str = "") -> Listing:
-        script = self._script("localfiles/list.sh", also="\n".join(also), token=token)
-        done = self.ssh.run(host, script, timeout_s=LIST_TIMEOUT_S, what="listing the datastores")
-        return parse_or_raise(host.name, lambda: parse_listing(done.stdout))
+class SshDisks(Streaming):
+    #: Of each machine: the history records that were read, and from when on there may be others.
+    _history: dict[SshTarget, tuple[frozenset[str], int]] = field(default_factory=dict, init=False)
+
+    def list_files(
+        self,
+        host: SshTarget,
+        *,
+        also: Collection[str] = (),
+        places: Collection[str] = (),
+        names: Collection[str] | None = None,
+        token: str = "",
+    ) -> Listing:
+        script = self._script(
+            "localfiles/list.sh",
+            also="\n".join(also),
+            places="\n".join(places),
+            token=token,
+            is_partial="no" if names is None else "yes",
+        )
+        output = self._read(host, script, "listing the datastores", names or ())
+        return parse_or_raise(host.name, lambda: parse_listing(host, output))
+
+    def read_stamps(self, host: SshTarget, also: Collection[str] = ()) -> Mapping[str, str]:
+        script = self._script("localfiles/stamps.sh", also="\n".join(also), places="")
+        return parse_stamps(self._read(host, script, "looking for changes in the datastores"))
 
     def find_own(self, host: SshTarget, paths: Collection[str]) -> frozenset[str]:
         if not paths:
             return frozenset()
-        script, what = self._script("localfiles/find_own.sh"), "locating the datastores"
-        return frozenset(self._run(host, script, what, stdin=_join(paths)).splitlines())
+        script = self._script("localfiles/find_own.sh")
+        return frozenset(self._read(host, script, "locating the datastores", paths).splitlines())
 
-    def read_usage(self, host: SshTarget) -> Usage:
-        script, what = self._script("localfiles/usage.sh"), "listing images and undeployed VMs"
-        done = self.ssh.run(host, script, timeout_s=LIST_TIMEOUT_S, what=what)
-        return parse_or_raise(host.name, lambda: parse_usage(done.stdout, host.address))
+    def find_outside(
+        self, source: SshTarget, target: SshTarget, images: Mapping[Owner, str]
+    ) -> dict[Owner, str]:
+        ours = self._resolve(source, [f"{place}\t{image.path}" for image, place in images.items()])
+        theirs = self._resolve(target, [f"\t{real}" for real, _ in ours.values()])
+        lacking = {}
+        for image in (one for one in images if one.path in ours):
+            real, version = ours[image.path]
+            if real not in theirs or theirs[real][1] not in (version, "shared"):
+                lacking[image] = real
+        return lacking
 
-    def transfer(
-        self,
-        source: SshTarget,
-        target: SshTarget,
-        path: str,
-        transfers: Sequence[Transfer],
-        *,
-        timeout_s: float,
-    ) -> None:
-        self._copy(source, target, path, [one.entry.name for one in transfers], timeout_s)
-        rows = ((t.entry.version, t.entry.name, t.name, t.replaces, t.keep_as) for t in transfers)
-        self._change(target, path, "install_entries", map("/".join, rows))
+    def _resolve(self, host: SshTarget, lines: Sequence[str]) -> dict[str, tuple[str, str]]:
+        if not lines:
+            return {}
+        script = self._script("localfiles/outside.sh")
+        output = self._read(host, script, "locating the images", lines)
+        rows = (row.split("\t") for row in output.splitlines())
+        return parse_or_raise(host.name, lambda: {path: (real, its) for path, real, its in rows})
 
-    def add_history(self, host: SshTarget, path: str, versions: Sequence[Entry]) -> None:
-        self._change(host, path, "add_history", (f"{e.version}/{e.name}" for e in versions))
+    def read_usage(self, host: SshTarget, names: Collection[str] | None = None) -> Usage:
+        numbers = [name for name in names or () if name.isascii() and name.isdecimal()]
+        chosen = "1 = 1" if names is None else f"oid IN ({', '.join(['-1', *numbers])})"
+        script = self._script("localfiles/usage.sh")
+        output = self._read(host, script, "listing images and undeployed VMs", [chosen])
+        return parse_or_raise(host.name, lambda: parse_usage(output, host.address))
 
-    def withdraw(self, host: SshTarget, path: str, entries: Sequence[Entry]) -> None:
-        self._change(host, path, "withdraw", (f"{e.version}/{e.name}" for e in entries))
+    def read_moves(self, host: SshTarget) -> Mapping[str, Move]:
+        known, since = self._history.get(host, (frozenset(), 1))
+        what = "reading the history of the VMs"
+        self.reporter.progress(f"{what} on {host.name}")
+        script = self._script("localfiles/moves.sh", since=since)
+        output = self.ssh.run(host, script, timeout_s=CHANGE_TIMEOUT_S, what=what).stdout
 
-    def retire(self, host: SshTarget, path: str, entries: Sequence[Entry]) -> None:
-        self._change(host, path, "retire", (f"{e.version}/{e.name}" for e in entries))
+        def parse() -> Mapping[str, Move]:
+            now, *lines = output.splitlines()
+            self._history[host] = known.union(lines), int(now) - OVERLAP_S
+            return parse_moves(self._history[host][0])
 
-    def remove_spares(self, host: SshTarget, path: str, names: Sequence[str]) -> None:
-        self._change(host, path, "remove_spares", names)
+        return parse_or_raise(host.name, parse)
+
+    def send(self, copies: Sequence[Copy], target: SshTarget, *, timeout_s: float) -> list[Copy]:
+        arrived = []
+        for (_, directory, _), batch in _by_place(copies).items():
+            self._fill_incoming(batch, target, timeout_s)
+            incoming = [Copy(target, directory, replace(c.entry, place=INCOMING)) for c in batch]
+            arrived += self._rename("receive", incoming)
+        return arrived
+
+    def _fill_incoming(self, batch: Sequence[Copy], target: SshTarget, timeout_s: float) -> None:
+        source, directory, place = batch[0].host, batch[0].directory, batch[0].entry.place
+        names = [copy.entry.name for copy in batch]
+        script = self._script("localfiles/manifest.sh", directory=f"{directory}/{place}")
+        wanted = parse_manifest(self._read(source, script, "listing the files to copy", names))
+        free, *rows = self._change(target, directory, "list_present", _join(names)).splitlines()
+        present = {at: parse_manifest(line) for at, line in (row.split("\t") for row in rows)}
+        plan = plan_copy(wanted, present)
+        require_space(source, target, directory, written_kib=plan.written_kib, free_kib=int(free))
+        if plan.discard:
+            self._change(target, directory, "discard_incoming", join_paths(plan.discard))
+        for at, paths in plan.reuse.items():
+            self.reporter.progress(f"reusing the unchanged files of {directory} on {target.name}")
+            self._change(target, directory, "reuse", join_paths(paths), at, timeout_s=timeout_s)
+        bases = [at for at, files in present.items() if files and at != INCOMING]
+        for tool, paths in plan.send.items():
+            size_kib = sum(wanted[path].allocated_kib for path in paths)
+            stream = Stream(source, target, directory, place, tool, paths, size_kib, bases)
+            self._stream(stream, timeout_s)
+
+    def hide(self, copies: Sequence[Copy], *, is_follower: bool = False) -> list[Copy]:
+        return self._rename("hide_on_follower" if is_follower else "hide", copies)
+
+    def put_in_use(self, copies: Sequence[Copy]) -> list[Copy]:
+        return self._rename("put_in_use", copies)
+
+    def remove(self, copies: Sequence[Copy]) -> list[Copy]:
+        return self._rename("remove", copies)
+
+    def add_superseded(self, host: SshTarget, path: str, versions: Superseded) -> None:
+        lines = (f"{until}\t{version}\t{name}" for (name, version), until in versions.items())
+        self._change(host, path, "supersede", _join(lines))
+
+    def hide_at_boot(self, host: SshTarget) -> None:
+        script = self._script("localfiles/hide_at_boot.sh", also="", places="")
+        install = f"cat > {BOOT_SCRIPT}.new; sync {BOOT_SCRIPT}.new; mv {BOOT_SCRIPT}{{.new,}}"
+        self._run(host, install, "installing the check of its disks at boot", stdin=script)
 
     def copy_logs(self, source: SshTarget, target: SshTarget) -> None:
         listing = self._script("localfiles/list_logs.sh")
-        if names := self._run(source, listing, "listing the logs of VMs").split():
-            self._copy(source, target, LOGS, names, CHANGE_TIMEOUT_S)
+        if names := self._run(source, listing, "listing the logs of VMs").encode().split():
+            self._change(target, LOGS, "discard_incoming", join_paths(names))
+            stream = Stream(source, target, LOGS, VISIBLE, "rsync", names, bases=[VISIBLE])
+            self._stream(stream, CHANGE_TIMEOUT_S)
             script, what = self._script("localfiles/merge_logs.sh"), "merging the logs of VMs"
             self.ssh.run(target, script, timeout_s=CHANGE_TIMEOUT_S, what=what)
 
@@ -97,125 +159,41 @@ class SshDisks(NodeAdapter):
         if self.config.podman_hosts:
             self._run(host, f"touch {RELEASED}", "releasing its volumes")
 
-    def _change(self, host: SshTarget, path: str, action: str, lines: Iterable[str] = ()) -> None:
-        script = self._script("localfiles/change.sh", action=action, directory=path)
-        what = f"updating {path}"
-        self.ssh.run(host, script, stdin=_join(lines), timeout_s=CHANGE_TIMEOUT_S, what=what)
+    def _read(self, host: SshTarget, script: str, what: str, lines: Iterable[str] = ()) -> str:
+        stdin = _join(lines)
+        return self.ssh.run(host, script, stdin=stdin, timeout_s=LIST_TIMEOUT_S, what=what).stdout
 
-    def _copy(
+    def _rename(self, action: str, copies: Sequence[Copy]) -> list[Copy]:
+        """Call a function of ``renames.sh``; returns the copies that it has moved."""
+        moved = []
+        for (host, directory, place), batch in _by_place(copies).items():
+            entries = {copy.entry.name: copy.entry for copy in batch}
+            lines = _join(f"{e.written}\t{e.version}\t{e.name}" for e in entries.values())
+            for row in filter(
+                None, self._change(host, directory, action, lines, place).split("\n")
+            ):
+                new_place, name = row.split("\t", 1)
+                moved.append(Copy(host, directory, replace(entries[name], place=new_place)))
+        return moved
+
+    def _change(
         self,
-        source: SshTarget,
-        target: SshTarget,
+        host: SshTarget,
         path: str,
-        names: Sequence[str],
-        timeout_s: float,
-    ) -> None:
-        what = f"copying {path} from {source.name} to {target.name}"
-        self.reporter.progress(what)
-        self._change(target, path, "prepare")
-        # An adopted machine opens the connection: its firewall may not know the nodes.
-        caller, peer = (source, target) if target.identity else (target, source)
-        script = self._script(
-            "localfiles/copy.sh",
-            directory=path,
-            direction="send" if caller is source else "fetch",
-            peer=peer.name,
-            peer_keys=self._run(peer, "cat /etc/ssh/ssh_host_*_key.pub", "reading host keys"),
-            address=self.ssh.resolve(peer.address),
-            ssh_port=self.config.ssh.port,
-        )
-        with self.ssh.pipe(caller, script, stdin=True, timeout_s=timeout_s) as pipe:
-            with suppress(BrokenPipeError), pipe.stdin:
-                pipe.stdin.write(_join(names).encode())
-            while output := os.read(pipe.stdout.fileno(), 1 << 16).decode("ascii", "replace"):
-                for size, percent, speed in _PROGRESS.findall(output)[-1:]:
-                    done = describe_progress(int(size.replace(",", "")), int(percent))
-                    self.reporter.progress(f"{what}: {done}, {speed}")
-            try:
-                pipe.finish(timeout_s=30, what=what)
-            except ProgramError as error:
-                raise explain_failure(error.completed, caller, what) from None
+        action: str,
+        stdin: str | bytes,
+        place: str = VISIBLE,
+        *,
+        timeout_s: float = CHANGE_TIMEOUT_S,
+    ) -> str:
+        script = self._script("localfiles/change.sh", action=action, place=place, directory=path)
+        what = f"updating {path}"
+        return self.ssh.run(host, script, stdin=stdin, timeout_s=timeout_s, what=what).stdout
+
+
+def _by_place(copies: Iterable[Copy]) -> dict[tuple[SshTarget, str, str], list[Copy]]:
+    return grouped(((copy.host, copy.directory, copy.entry.place), copy) for copy in copies)
 
 
 def _join(lines: Iterable[str]) -> str:
     return "".join(f"{line}\n" for line in lines)
-
-
-def describe_progress(size: int, percent: int) -> str:
-    bar = "#" * (BAR_WIDTH * percent // 100)
-    return f"[{bar:.<{BAR_WIDTH}}] {percent} %, {size >> 20} MiB"
-
-
-def parse_listing(output: str) -> Listing:
-    """Read the output of ``list.sh``. A name is the last field, because it may contain tabs."""
-    directories = {}
-    for part in f"\n{output}".split("\ndirectory\t")[1:]:
-        head, _, body = part.partition("\n")
-        (kind, free, path), rows = head.split("\t", 2), _by_kind(body)
-        entries = (row.split("\t", 2) for row in rows.get("entry", ()))
-        history = (row.split("\t", 1) for row in rows.get("history", ()))
-        directories[path] = Directory(
-            is_own=kind == "own",
-            entries={name: Entry(name, version, int(size)) for version, size, name in entries},
-            history=frozenset(Entry(name, version) for version, name in history),
-            spares=frozenset(rows.get("spare", ())),
-            free_kib=int(free),
-            token="".join(rows.get("token", ())),
-        )
-    rows = _by_kind(output)
-    return Listing(
-        directories, frozenset(rows["name"]), tuple(rows.get("shared", ())), "drivers" in rows
-    )
-
-
-def _by_kind(text: str) -> dict[str, list[str]]:
-    return grouped(line.partition("\t")[::2] for line in text.split("\n"))
-
-
-def parse_usage(output: str, address: str) -> Usage:
-    """Read the output of ``usage.sh``, which ran on the machine at ``address``."""
-    rows = group_rows(output)
-    datastores = [(n, normpath(path), bridges) for n, path, bridges in rows.get("datastore", ())]
-    paths = {number: path for number, path, _ in datastores}
-    unbridged = {path for _, path, bridges in datastores if all(map(_is_local, bridges.split()))}
-    owners = [
-        Owner(f"image:{number}", name, normpath(source))
-        for number, name, source in rows.get("image", ())
-        if dirname(normpath(source)) in unbridged
-    ]
-    owners += _parse_vms(rows.get("vm", ()), paths)
-    hosts = {
-        address if _is_local(name) else name: frozenset(vms.split())
-        for name, vms in rows.get("host", ())
-    }
-    arriving = frozenset(number for (number,) in rows.get("arriving", ()))
-    moving = _parse_vms(rows.get("moving", ()), paths)
-    return Usage({one.path: one for one in owners}, hosts, arriving, _parse_work(rows), moving)
-
-
-def _parse_vms(rows: Sequence[Sequence[str]], paths: Mapping[str, str]) -> tuple[Owner, ...]:
-    return tuple(
-        Owner(f"vm:{number}", name, f"{paths[datastore]}/{number}")
-        for number, name, datastore, driver in rows
-        if datastore in paths and driver not in _KEEPS_NOTHING
-    )
-
-
-def _parse_work(rows: Mapping[str, Sequence[Sequence[str]]]) -> DriverWork:
-    states = ((vm, vm_state(_ACTIVE, int(state)) or "") for vm, state in rows.get("active", ()))
-    vms = {vm for vm, state in states if state.startswith(_TRANSFERRING)}
-    sources = [
-        source
-        for state, source, users in rows.get("changing", ())
-        if state != _USED_PERSISTENT or not vms.isdisjoint(users.split())
-    ]
-    apps = rows.get("app", ())
-    return DriverWork(
-        frozenset(vms | {stem_of(source) for source in sources if source}),
-        is_creating=bool(vms or sources) or any(state == _APP_LOCKED for state, _ in apps),
-        known=frozenset(stem_of(row[-1]) for row in (*apps, *rows.get("image", ()))),
-    )
-
-
-def _is_local(name: str) -> bool:
-    return name in ("localhost", "::1") or name.startswith(("localhost.", "127."))

@@ -1,21 +1,54 @@
-"""The zone's files on a front-end's own disk, and what the database says about them.
+"""The zone's files on a front-end's own disk.
 
-An *entry* is a name directly in a datastore: an image, its snapshots, or a VM's directory. It is
-copied and replaced as a whole. Its *version* stands for the names, sizes and times of its files.
+An *entry* is a VM's directory, an image with its snapshots, or another name directly in a
+datastore. It is copied and replaced as a whole. Its *version* stands for the names, sizes and times
+of its files. OpenNebula sees at most one version of an entry on a machine; others are *hidden*.
 """
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from hashlib import sha256
+
+from onebaton.model.node import SshTarget
 
 #: The version of an entry that oneadmin cannot read.
 UNREADABLE = "unreadable"
+#: The place of an entry that OpenNebula sees.
+VISIBLE = "."
+#: How many objects a message names.
+NAMED = 10
 
 
 @dataclass(frozen=True, slots=True)
 class Entry:
+    """One version of an entry on one machine.
+
+    :param written: when it first reached a front-end, by that machine's clock. onebaton's copies
+        keep this time. It is 0 for a spare of onebaton 0.3.0, which may be incomplete.
+    :param modified: the latest modification time of its files, mostly by a hypervisor's clock.
+    :param place: the directory that contains it, relative to the datastore.
+    """
+
     name: str
     version: str
-    size_kib: int = field(default=0, compare=False)
+    size_kib: int = 0
+    written: int = 1
+    modified: int = 0
+    place: str = VISIBLE
+
+    @property
+    def is_hidden(self) -> bool:
+        return self.place != VISIBLE
+
+    @property
+    def digest(self) -> str:
+        return sha256(self.version.encode()).hexdigest()[:8]
+
+
+#: By name and version: until when a copy of that version counts as superseded. A driver may write
+#: the same version again later, if a VM has not changed its persistent image.
+Superseded = Mapping[tuple[str, str], int]
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,18 +56,42 @@ class Directory:
     """A datastore, or the directory of a marketplace, on one machine.
 
     :param is_own: it is on the machine's own disk, and not on shared storage.
-    :param history: the versions that it has, or that users have changed or deleted since. Only
-        these may be replaced or removed on another machine.
-    :param spares: names of hidden copies, from which the next transfer starts.
+    :param entries: the visible ones, by name.
+    :param superseded: versions that were in use, and that users have then changed, moved to a
+        hypervisor or deleted. A version that onebaton took out of use is not among them.
+    :param former: names and versions that onebaton 0.3.0 has seen here, and that are gone.
     :param token: that the previous listing left there, from whichever machine.
     """
 
     is_own: bool = True
     entries: Mapping[str, Entry] = field(default_factory=dict)
-    history: frozenset[Entry] = frozenset()
-    spares: frozenset[str] = frozenset()
-    free_kib: int = 0
+    hidden: tuple[Entry, ...] = ()
+    superseded: Superseded = field(default_factory=dict)
+    former: frozenset[tuple[str, str]] = frozenset()
     token: str = ""
+
+    def has_superseded(self, entry: Entry) -> bool:
+        return entry.written <= self.superseded.get((entry.name, entry.version), -1)
+
+
+@dataclass(frozen=True, slots=True)
+class Copy:
+    """An entry with its machine and its datastore."""
+
+    host: SshTarget
+    directory: str
+    entry: Entry
+
+    @property
+    def path(self) -> str:
+        """Where OpenNebula looks for it."""
+        return f"{self.directory}/{self.entry.name}"
+
+    @property
+    def location(self) -> str:
+        """Where it is."""
+        entry = self.entry
+        return f"{self.directory}/{entry.place}/{entry.name}" if entry.is_hidden else self.path
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,102 +101,59 @@ class Listing:
     :param runs_drivers: its drivers have outlived their leader, and have not finished.
     """
 
+    host: SshTarget
     directories: Mapping[str, Directory]
     names: frozenset[str] = frozenset()
     shared: tuple[str, ...] = ()
     runs_drivers: bool = False
 
-    def list_entries(self) -> Iterator[tuple[str, Entry]]:
-        """Each entry with its whole path."""
+    def at(self, path: str) -> Directory:
+        """The directory at this path; an empty one if it was not listed."""
+        return self.directories.get(path) or Directory()
+
+    def list_copies(self) -> Iterator[Copy]:
         for path, directory in self.directories.items():
-            yield from ((f"{path}/{name}", entry) for name, entry in directory.entries.items())
+            for entry in (*directory.entries.values(), *directory.hidden):
+                yield Copy(self.host, path, entry)
 
-    def list_spares(self) -> Iterator[str]:
-        """The path of the entry that each spare is a copy of."""
-        for path, directory in self.directories.items():
-            yield from (f"{path}/{name}" for name in sorted(directory.spares))
-
-
-@dataclass(frozen=True, slots=True)
-class Transfer:
-    """Copies an entry to ``name``, if the target still has the version ``replaces`` there.
-
-    :param replaces: empty if the target has nothing of that name.
-    :param keep_as: the name under which the replaced version is kept, if it is.
-    """
-
-    entry: Entry
-    name: str
-    replaces: str = ""
-    keep_as: str = ""
+    def list_visible(self) -> dict[str, Copy]:
+        return {copy.path: copy for copy in self.list_copies() if not copy.entry.is_hidden}
 
 
 @dataclass(frozen=True, slots=True)
 class Owner:
-    """A VM or an image whose files the leader needs at ``path``; ``id`` is like ``vm:12``."""
+    """A VM or an image whose files are at ``path``; ``id`` is like ``vm:12``."""
 
     id: str
     name: str
     path: str
 
+    @property
+    def is_vm(self) -> bool:
+        return self.id.startswith("vm:")
+
     def __str__(self) -> str:
-        kind, _, number = self.id.partition(":")
-        return f"{'VM' if kind == 'vm' else kind} {number} ({self.name})"
+        return f"{'VM' if self.is_vm else 'image'} {self.id.partition(':')[2]} ({self.name})"
+
+
+@dataclass(frozen=True, slots=True)
+class SetAside:
+    """A version that is not in use, and that only the operator can give up.
+
+    :param id: like ``vm:12@3fa2b1c4``; an entry without an owner has its path before the ``@``.
+    """
+
+    id: str
+    owner: str
+    machine: str
+    location: str
+    modified: int
+
+    def __str__(self) -> str:
+        date = f"{datetime.fromtimestamp(self.modified, UTC):%Y-%m-%d %H:%M:%S} UTC"
+        return f"{self.id}: {self.owner} as of {date}, in {self.machine}:{self.location}"
 
 
 def stem_of(path: str) -> str:
     """What the names of an image, its snapshots and its temporary files have in common."""
     return path.rpartition("/")[2].partition(".")[0]
-
-
-@dataclass(frozen=True, slots=True)
-class DriverWork:
-    """The entries that drivers may be changing, by their stems. They follow with the results.
-
-    :param is_creating: a driver may be writing a new image or a temporary file, whose name only
-        it knows.
-    :param known: the images and apps that have a name.
-    """
-
-    stems: frozenset[str] = frozenset()
-    is_creating: bool = False
-    known: frozenset[str] = frozenset()
-
-    def includes(self, path: str) -> bool:
-        stem = stem_of(path)
-        is_new = self.is_creating and not stem.isdecimal() and stem not in self.known
-        return is_new or stem in self.stems
-
-    def defers(self, name: str, directory: Directory) -> bool:
-        """Whether a leader change leaves it out. An unknown entry has to be seen changing."""
-        versions = (past for past in directory.history if past.name == name)
-        return self.includes(name) and (stem_of(name) in self.stems or len([*versions]) > 1)
-
-
-@dataclass(frozen=True, slots=True)
-class Usage:
-    """From the database: the owners by path, and the ids of the VMs on each hypervisor.
-
-    :param arriving: VMs that a hypervisor is sending to a front-end, perhaps to a former leader.
-    :param moving: VMs between a front-end and a hypervisor. Either may have the only copy.
-    """
-
-    owners: Mapping[str, Owner] = field(default_factory=dict)
-    hosts: Mapping[str, frozenset[str]] = field(default_factory=dict)
-    arriving: frozenset[str] = frozenset()
-    work: DriverWork = field(default_factory=DriverWork)
-    moving: tuple[Owner, ...] = ()
-
-    def find_owner(self, path: str) -> Owner | None:
-        return self.owners.get(path) or self.owners.get(path.removesuffix(".snap"))
-
-    def describe(self, path: str) -> str:
-        return str(self.find_owner(path) or path)
-
-    def is_hypervisor(self, machine: Listing) -> bool:
-        return not machine.names.isdisjoint(self.hosts)
-
-    def list_deployed(self, machine: Listing, directory: Directory) -> frozenset[str]:
-        """Names in the directory that belong to a hypervisor, and are never touched."""
-        hosts = (name for name in self.hosts if name in machine.names or not directory.is_own)
-        return frozenset().union(*(self.hosts[name] for name in hosts))

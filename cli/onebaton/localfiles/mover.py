@@ -1,81 +1,206 @@
 """Keeps the files on the front-ends' own disks where OpenNebula needs them: on the leader."""
 
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
-from dataclasses import dataclass, field
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cached_property
 from posixpath import dirname
 
-from onebaton.errors import OnebatonError, StepFailedError
-from onebaton.localfiles.model import Listing, Owner, Transfer, Usage, stem_of
+from onebaton.concurrency.parallel import on_each
+from onebaton.config.inventory import is_accepted
+from onebaton.errors import OnebatonError, RefusedError, StepFailedError
+from onebaton.localfiles.model import NAMED, Copy, Owner, SetAside, stem_of
 from onebaton.localfiles.notes import FileNotes
 from onebaton.localfiles.ports import Disks
-from onebaton.localfiles.rules import Comparison
-from onebaton.localfiles.transfers import NAMED, Link
-from onebaton.model.node import SshTarget, machine_of
+from onebaton.localfiles.problems import explain_missing, explain_outside, explain_unlisted
+from onebaton.localfiles.rules import Survey
+from onebaton.localfiles.surveying import Machines, Surveyor
+from onebaton.localfiles.transfers import Comparison, bring, describe_paths, make_unsettled_error
+from onebaton.model.losses import offer_losses
+from onebaton.model.node import SshTarget
 from onebaton.model.world import World
 from onebaton.ports import Reporter
-from onebaton.util.lists import name_some
+from onebaton.util.lists import grouped, name_some
 
-#: How often entries that have changed during their copy are copied.
-MAX_ROUNDS = 3
+#: How often the machines are compared before files count as changing too fast.
+MAX_ROUNDS = 8
 
 
 @dataclass
 class Mover:
-    """``is_clone``: the database describes the files of another zone.
+    """Carries out what ``rules.py`` decides.
 
+    :param is_clone: the database describes the files of another zone.
+    :param accepted: the VMs, images, paths and machines whose files the operator gives up.
     :ivar warnings: for the run's report.
     :ivar postponements: how often a leader change of this run has waited for further files.
-    :ivar failure: the leader lacks files that another machine has; the run must not succeed.
+    :ivar failure: the leader lacks files, or may lack them; the run must not succeed.
+    :ivar changes: what was put in use or discarded, and is not in the report yet.
     """
 
     disks: Disks
     reporter: Reporter
     notes: FileNotes
     is_clone: bool = False
+    accepted: Collection[str] = ()
     warnings: list[str] = field(default_factory=list)
     postponements: int = 0
     failure: StepFailedError | None = None
+    changes: list[str] = field(default_factory=list)
+    _prepared: set[SshTarget] = field(default_factory=set, init=False)
+
+    @cached_property
+    def surveyor(self) -> Surveyor:
+        return Surveyor(self.disks)
 
     def warn(self, text: str) -> None:
         if text not in self.warnings:
             self.warnings.append(text)
             self.reporter.warn(text)
 
-    def link(self, leader: SshTarget, other: SshTarget) -> Link:
-        return Link(self.disks, leader, other, self.warn)
+    def note_change(self, text: str) -> None:
+        self.changes.append(text)
+        self.reporter.note(text)
 
-    def fetch(
-        self, link: Link, is_wanted: Callable[[str], bool] = lambda _path: True
-    ) -> list[Comparison]:
-        """Give the leader what only the other machine has; returns the comparison that shows it."""
-        at_risk = self.notes.load_at_risk(link.other)
+    def accepts(self, loss: str) -> bool:
+        return is_accepted(loss, self.accepted)
 
-        def choose(one: Comparison) -> list[Transfer]:
-            wanted = [t for t in one.list_to_fetch() if is_wanted(f"{one.path}/{t.entry.name}")]
-            chosen = {t.entry.name: t for t in (*wanted, *one.list_to_preserve(at_risk))}
-            if paths := one.find_at_risk(wanted, is_adopted=not link.leader.identity):
-                at_risk.update(paths)
-                self.notes.save_at_risk(link.other, at_risk)
-            return [*chosen.values()]
+    def survey(self, machines: Machines) -> Survey:
+        """List all machines; raises an error unless the leader's files and database were read."""
+        survey = self.surveyor.survey(machines)
+        if machines.leader in survey.unread:
+            raise survey.unread[machines.leader]
+        return survey
 
-        for _ in range(MAX_ROUNDS + 1):
-            found = link.compare(link.other)
-            if not link.copy(link.other, [(one, choose(one)) for one in found]):
-                if at_risk:
-                    self.notes.save_at_risk(link.other, ())
-                if link.copied:
-                    names = f"{link.other.name} to {link.leader.name}"
-                    self.reporter.note(f"copied from {names}: {link.describe(link.copied)}")
-                return found
-        raise make_unsettled_error(link.other, link.describe(link.pending))
+    def collect(self, machines: Machines) -> None:
+        """Settle the files before a server is stopped. Any failure stops the command."""
+        if self.is_clone:
+            return
+        for host, error in self.settle(machines).unread.items():
+            if host not in machines.down and not self.accepts(f"files:{host.name}"):
+                raise explain_unlisted(host, error) from error
 
-    def collect(self, leader: SshTarget, hosts: Iterable[SshTarget]) -> None:
-        """Fetch what these machines have. They keep it, so a failure stops no step."""
-        for host in hosts:
-            if host != leader:
-                with self._warning_of_failure(host):
-                    self._fetch_needed(self.link(leader, host))
+    def gather(self, world: World) -> None:
+        if world.leader is not None:
+            self.gather_on(Machines.of(world, world.leader.host))
+
+    def gather_on(self, machines: Machines) -> None:
+        """Settle the files after a leader change. A failure ends the run after its last step."""
+        if self.is_clone:
+            return
+        try:
+            survey = self.settle(machines)
+        except OnebatonError as error:
+            self.failure = StepFailedError(
+                f"{machines.leader.name} leads, but may lack disks or images: {error.message}",
+                details=error.details,
+                resolution="Fix the cause, then run `onebaton recover`.",
+            )
+            return
+        self._report(survey, machines)
+
+    def settle(self, machines: Machines) -> Survey:
+        """Give the leader the current version of everything; returns the survey that shows it."""
+        given_up: set[str] = set()
+        for _ in range(MAX_ROUNDS):
+            survey = self.survey(machines)
+            self._record(survey)
+            self.prepare_boots(survey.listings)
+            pending = survey.list_outdated()
+            self.disks.hide(pending)
+            pending += self.disks.hide(survey.list_misleading(), is_follower=True)
+            # The database is read again first: a user may have resumed a copy before it was hidden.
+            if not pending:
+                pending = [copy for copy in survey.list_to_use() if copy.path not in given_up]
+                given_up |= self._fetch(survey, machines.leader, pending)
+            if not pending:
+                self._clean_up(survey, machines.leader)
+                return survey
+        names = describe_paths(survey.usage, (copy.path for copy in pending))
+        raise make_unsettled_error(pending[0].host, names)
+
+    def prepare_boots(self, hosts: Iterable[SshTarget]) -> None:
+        """Have these nodes hide their files if they boot after a failover."""
+        nodes = [host for host in hosts if host.identity and host not in self._prepared]
+        self._prepared.update(nodes)
+        # A node with a full disk has to be replaceable.
+        for host, error in on_each(nodes, self.disks.hide_at_boot).items():
+            if error is not None:
+                self.warn(f"if {host.name} restarts, run `onebaton recover`: {error.message}")
+
+    def _fetch(self, survey: Survey, leader: SshTarget, copies: Sequence[Copy]) -> set[str]:
+        """Put these in use on the leader; returns the paths that failed, and may be given up."""
+        usage, given_up = survey.usage, set[str]()
+        batches = grouped(((c.host, self.accepts(usage.name_loss(c.path))), c) for c in copies)
+        for (host, may_fail), batch in batches.items():
+            paths = [copy.path for copy in batch]
+            try:
+                used = self.disks.put_in_use(bring(self.disks, batch, survey.listings[leader]))
+            except OnebatonError as error:
+                if may_fail:
+                    given_up.update(paths)
+                    continue
+                losses = [*map(usage.name_loss, paths)]
+                raise RefusedError(
+                    f"{host.name} may have the only copy of {describe_paths(usage, paths)}",
+                    details=[f"the files were not moved: {error.message}", *error.details],
+                    resolution=f"{error.resolution} To go on without them: {offer_losses(losses)}",
+                    losses=losses,
+                ) from error
+            if names := describe_paths(usage, (copy.path for copy in used)):
+                how = "put in use on" if host == leader else f"copied from {host.name} to"
+                self.note_change(f"{how} {leader.name}: {names}")
+        return given_up
+
+    def _clean_up(self, survey: Survey, leader: SshTarget) -> None:
+        for copy in survey.list_unproven():
+            self.declare_current(survey, copy)
+            self.warn(
+                f"{survey.describe(copy)} stays in use, because no front-end has a later version. "
+                "The database does not prove that it has the changes of its last VM"
+            )
+        for path, versions in survey.list_new_superseded(leader).items():
+            self.disks.add_superseded(leader, path, versions)
+        self.disks.remove([*survey.list_removable()])
+
+    def declare_current(self, survey: Survey, copy: Copy) -> bool:
+        """Put a copy in use, dated as the result of its owner's last move; returns its success."""
+        written, move = copy.entry.written or 1, survey.usage.find_move(copy.path)
+        if move is not None and copy.path not in survey.usage.moving:
+            written = move.begin
+        dated = replace(copy, entry=replace(copy.entry, written=written))
+        return bool(self.disks.put_in_use([dated]))
+
+    def _record(self, survey: Survey) -> None:
+        self.notes.save_owners(_list_local(survey.usage.owners.values(), survey.own))
+        self.notes.save_set_aside(self.list_set_aside(survey))
+
+    def list_set_aside(self, survey: Survey) -> list[SetAside]:
+        """Those of the survey, and those that were last seen on other machines."""
+        elsewhere = self.notes.load_set_aside(except_on={host.name for host in survey.listings})
+        return [*survey.list_set_aside().values(), *elsewhere]
+
+    def _report(self, survey: Survey, machines: Machines) -> None:
+        """Fail for files that may still exist. Those that are nowhere need no decision."""
+        undecided: list[Owner] = []
+        lost: list[Owner] = []
+        for path, owner in survey.missing.items():
+            may_exist = survey.unread or path in survey.unused
+            (undecided if may_exist and not self.accepts(owner.id) else lost).append(owner)
+        self.failure = explain_missing(survey, machines.leader, undecided) if undecided else None
+        if lost:
+            self.warn(f"{machines.leader.name} lacks the files of {name_some(lost, NAMED)}")
+        for host, error in survey.unread.items():
+            if survey.own or host not in machines.down:
+                self.warn(
+                    f"the files on {host.name} were not checked ({error.message}): run `onebaton "
+                    "recover` when it answers again"
+                )
+        others = (c.path for c in survey.list_set_aside() if c.path not in survey.missing)
+        if names := describe_paths(survey.usage, others):
+            self.warn(
+                f"another version of {names} is set aside. `onebaton doctor` lists it: check "
+                "which one is right (docs/local-files.md)"
+            )
 
     def take_over(
         self, leader: SshTarget, former: SshTarget, names: Iterable[str], failed: Iterable[str] = ()
@@ -84,104 +209,48 @@ class Mover:
 
         :param failed: the leader keeps its copies of these: their driver may have lost the files.
         """
-        stems = {*map(stem_of, names)}
-        moved = stems - {*map(stem_of, failed)}
-        for found in self.fetch(self.link(leader, former), lambda path: stem_of(path) in stems):
-            if gone := [entry for entry in found.list_consumed() if stem_of(entry.name) in moved]:
-                self.disks.retire(leader, found.path, gone)
+        stems, kept = {*map(stem_of, names)}, {*map(stem_of, failed)}
+        found = Comparison.read(self.disks, former, leader, leader=leader)
+        results = [copy for path, copy in found.ours.items() if stem_of(path) in stems]
+        new = [
+            copy
+            for copy in results
+            if not found.is_equal(copy)
+            and not found.target.at(copy.directory).has_superseded(copy.entry)
+        ]
+        arrived = bring(self.disks, new, found.target)
+        replaced = {copy.path for copy in arrived if copy.entry.is_hidden}
+        for path, copy in found.theirs.items():
+            is_removed = path not in found.ours and stem_of(path) in stems - kept
+            if is_removed and found.source.at(copy.directory).has_superseded(copy.entry):
+                replaced.add(path)
+        self.disks.hide([copy for path, copy in found.theirs.items() if path in replaced])
+        described = describe_paths(found.usage, (copy.path for copy in new))
+        if len(self.disks.put_in_use(arrived)) < len(new):
+            raise make_unsettled_error(former, described)
+        if new:
+            self.reporter.note(f"copied from {former.name} to {leader.name}: {described}")
+        self.disks.hide([c for c in results if found.usage.is_writable(c.path)], is_follower=True)
 
-    def clear_follower(self, leader: SshTarget, host: SshTarget) -> None:
-        """Hide a node's copies: after an unplanned failover, a VM must not boot an old disk."""
-        with self._warning_of_failure(host):
-            self._tidy(self.link(leader, host), is_follower=True)
-
-    def gather(self, world: World) -> None:
-        """After any leader change: move the files to the leader, and name those that it lacks."""
-        if world.leader is None or world.leader.facts is None:
+    def require_outside_files(
+        self, source: SshTarget, target: SshTarget, leader: SshTarget
+    ) -> None:
+        """Refuse if the target lacks an image's file that is not in a datastore."""
+        if self.is_clone:
             return
-        leader, members = world.leader.host, {member.host for member in world.members}
-        self.failure = None
-        for host in (host for host in list_holders(world) if host != leader):
-            link = self.link(leader, host)
-            with self._warning_of_failure(host):
-                try:
-                    self._tidy(link, is_follower=host in members)
-                except OnebatonError as error:
-                    if needed := [*filter(link.usage.find_owner, link.pending)]:
-                        self.failure = StepFailedError(
-                            f"{leader.name} leads, but {host.name} has the files of "
-                            f"{link.describe(needed)}",
-                            details=[error.message, *error.details],
-                            resolution="Fix the cause, then run `onebaton recover`.",
-                        )
-                    raise
-        self.warn_of_missing(leader)
+        images = self.disks.read_usage(leader, names=()).sources
+        images = {image: place for image, place in images.items() if not self.accepts(image.id)}
+        if lacking := self.disks.find_outside(source, target, images):
+            raise explain_outside(source, target, lacking)
 
-    def _fetch_needed(self, link: Link) -> list[Comparison]:
-        # An adopted machine is never destroyed, and may serve other files, such as backups.
-        is_node = bool(link.other.identity)
-
-        def is_wanted(path: str) -> bool:
-            is_changing = link.runs_drivers and link.usage.work.includes(path)
-            return not is_changing and (is_node or bool(link.usage.find_owner(path)))
-
-        return self.fetch(link, is_wanted)
-
-    def _tidy(self, link: Link, *, is_follower: bool) -> None:
-        for found in self._fetch_needed(link):
-            if is_follower and link.other.identity and (entries := found.list_misleading()):
-                self.disks.withdraw(link.other, found.path, entries)
-            for host, own in ((link.other, found.at_other), (link.leader, found.at_leader)):
-                if names := found.list_useless_spares(own):
-                    self.disks.remove_spares(host, found.path, names)
-
-    @contextmanager
-    def _warning_of_failure(self, host: SshTarget) -> Iterator[None]:
-        try:
-            yield
-        except OnebatonError as error:
-            self.warn(f"the files on the disk of {host.name} are not in sync: {error.message}")
-
-    def warn_of_missing(self, leader: SshTarget) -> None:
-        with self._warning_of_failure(leader):
-            if missing := self.find_missing(leader):
-                work = self.disks.read_usage(leader).work
-                missing = [owner for owner in missing if not work.includes(owner.path)]
-            if missing:
-                self.warn(
-                    f"{leader.name} lacks the files of {name_some(missing, NAMED)}. If a former "
-                    "leader has them, start its machine and run `onebaton recover` "
-                    "(docs/local-files.md)"
-                )
-
-    def record_owners(self, host: SshTarget) -> Usage:
-        """What its database places on a front-end's own disk, or on the way to or from one."""
-        usage = Usage() if self.is_clone else self.disks.read_usage(host)
-        paths = (*usage.owners, *(vm.path for vm in usage.moving))
-        own = self.disks.find_own(host, sorted({*map(dirname, paths)}))
-        owners = {path: owner for path, owner in usage.owners.items() if dirname(path) in own}
-        if (*owners.values(),) != (self.notes.owners.load() or ()):
-            self.notes.owners.save((*owners.values(),))
-        return Usage(owners, moving=tuple(vm for vm in usage.moving if dirname(vm.path) in own))
-
-    def find_missing(
-        self, host: SshTarget, others: Iterable[Listing] = (), *, with_moving: bool = False
-    ) -> list[Owner]:
-        """The VMs and images of its database whose files neither it nor the others have.
-
-        :param with_moving: also the VMs in transit, whose copies may be incomplete or outdated.
-        """
-        usage = self.record_owners(host)
-        listings = (self.disks.list_files(host), *others) if usage.owners else ()
-        present = {path for listing in listings for path, _ in listing.list_entries()}
-        absent = usage.owners.keys() - present
-        moving = {vm.path for vm in usage.moving if with_moving}
-        if not absent and not moving:
+    def record_owners(self, host: SshTarget) -> list[Owner]:
+        """Record and return what its database places on a front-end's own disk."""
+        if self.is_clone:
             return []
-        # A user may have resumed or deleted one meanwhile.
-        still = self.disks.read_usage(host)
-        candidates = (*still.owners.values(), *(still.moving if with_moving else ()))
-        return [owner for owner in candidates if owner.path in absent or owner.path in moving]
+        usage = self.disks.read_usage(host)
+        owners = _list_local(usage.owners.values(), self.surveyor.find_own(host, usage))
+        self.notes.save_owners(owners)
+        return owners
 
     def copy_logs(self, source: SshTarget, target: SshTarget) -> bool:
         """Returns whether they were copied. No command fails for a log."""
@@ -193,18 +262,5 @@ class Mover:
         return True
 
 
-def list_holders(world: World) -> list[SshTarget]:
-    """The reachable machines with files on their own disk; the zone's servers come first."""
-    kept = (machine_of(server, world.nodes) for server in world.kept_servers)
-    facts = {member.host: member.facts for member in world.members}
-    for host in (*(node.host for node in world.nodes), *kept):
-        facts.setdefault(host, world.node_facts.get(host.name))
-    return [host for host, seen in facts.items() if seen is not None and seen.local_datastores]
-
-
-def make_unsettled_error(source: SshTarget, names: str) -> StepFailedError:
-    return StepFailedError(
-        f"files on {source.name} could not be copied unchanged: {names}",
-        resolution="Wait until nothing writes to them, then run the same command again. The "
-        "target's file system has to keep modification times in microseconds.",
-    )
+def _list_local(owners: Iterable[Owner], own: Collection[str]) -> list[Owner]:
+    return [owner for owner in owners if dirname(owner.path) in own]

@@ -1,44 +1,49 @@
 """What the state records about the files on the front-ends' own disks."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 
-from onebaton.localfiles.model import Owner
-from onebaton.model.node import SshTarget
+from onebaton.localfiles.model import Owner, SetAside
 from onebaton.ports import Store
 from onebaton.state.store import Note
 
-#: By the name of a machine: the paths of the VMs whose current files are being fetched from it,
-#: while a user may resume an outdated copy on the leader.
-AtRisk = dict[str, tuple[str, ...]]
+_REMEDY = "Remove it, then run `onebaton recover`, which writes it again."
 
 
 class FileNotes:
-    """:ivar owners: last seen on the leader's own disk, for when no database can be read."""
+    """What was last seen, for when a machine or the database cannot be read."""
 
     def __init__(self, store: Store) -> None:
-        self.owners = Note(
+        self._owners = Note(
             store,
             tuple[Owner, ...],
             key="local-files.json",
             about="the list of VMs and images on the leader's own disk",
-            resolution="Remove it, then run `onebaton recover`, which writes it again.",
+            resolution=_REMEDY,
         )
-        self._at_risk = Note(
+        self._set_aside = Note(
             store,
-            AtRisk,
-            key="outdated-disks.json",
-            about="the list of outdated disks that are being replaced on the leader",
-            resolution="Check that no VM has booted an outdated disk (docs/local-files.md), then "
-            "remove it.",
+            tuple[SetAside, ...],
+            key="set-aside.json",
+            about="the list of disks and images that are set aside",
+            resolution=_REMEDY,
         )
 
-    def load_at_risk(self, source: SshTarget) -> set[str]:
-        return {*(self._at_risk.load() or {}).get(source.name, ())}
+    def load_owners(self) -> tuple[Owner, ...]:
+        return self._owners.load() or ()
 
-    def save_at_risk(self, source: SshTarget, paths: Collection[str]) -> None:
-        by_source = (self._at_risk.load() or {}) | {source.name: (*sorted(paths),)}
-        self._at_risk.save({name: listed for name, listed in by_source.items() if listed})
+    def save_owners(self, owners: Collection[Owner]) -> None:
+        if (*owners,) != self.load_owners():
+            self._owners.save((*owners,))
+
+    def load_set_aside(self, except_on: Collection[str] = ()) -> list[SetAside]:
+        """The versions on all machines but those of these names."""
+        return [one for one in self._set_aside.load() or () if one.machine not in except_on]
+
+    def save_set_aside(self, versions: Iterable[SetAside]) -> None:
+        ordered = sorted(versions, key=str)
+        if ordered != self.load_set_aside():
+            self._set_aside.save((*ordered,))
 
     def forget(self) -> None:
-        self.owners.forget()
-        self._at_risk.forget()
+        self._owners.forget()
+        self._set_aside.forget()

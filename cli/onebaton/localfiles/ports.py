@@ -1,49 +1,73 @@
-"""The front-ends' own disks. Every call can be retried after a crash."""
+"""The front-ends' own disks. Every call can be retried after a crash.
 
-from collections.abc import Collection, Sequence
+A call that changes entries leaves out each one that no longer has the given version.
+"""
+
+from collections.abc import Collection, Mapping, Sequence
 from typing import Protocol
 
-from onebaton.localfiles.model import Entry, Listing, Transfer, Usage
+from onebaton.localfiles.model import Copy, Listing, Owner, Superseded
+from onebaton.localfiles.usage import Move, Usage
 from onebaton.model.node import SshTarget
 
 
 class Disks(Protocol):
-    def list_files(self, host: SshTarget, also: Collection[str] = (), token: str = "") -> Listing:
-        """List the directories on its own disk, and add their entries to their history.
+    def list_files(
+        self,
+        host: SshTarget,
+        *,
+        also: Collection[str] = (),
+        places: Collection[str] = (),
+        names: Collection[str] | None = None,
+        token: str = "",
+    ) -> Listing:
+        """List the directories on its own disk, and record which versions are in use.
 
         :param also: further directories, which may be missing or on shared storage.
+        :param places: where the zone keeps files, in case the machine has no database to ask.
+        :param names: only these entries.
         :param token: is left in each that has entries, to recognise it from another machine.
         """
+
+    def read_stamps(self, host: SshTarget, also: Collection[str] = ()) -> Mapping[str, str]:
+        """By name, a text that changes when a driver changes a visible entry. This is quick."""
 
     def find_own(self, host: SshTarget, paths: Collection[str]) -> frozenset[str]:
         """Those of the directories that are on its own disk, or would be created there."""
 
-    def read_usage(self, host: SshTarget) -> Usage:
-        """Read its database."""
+    def find_outside(
+        self, source: SshTarget, target: SshTarget, images: Mapping[Owner, str]
+    ) -> dict[Owner, str]:
+        """The images whose file is outside of their datastore, and that only the source has."""
 
-    def transfer(
-        self,
-        source: SshTarget,
-        target: SshTarget,
-        path: str,
-        transfers: Sequence[Transfer],
-        *,
-        timeout_s: float,
-    ) -> None:
-        """Copy entries, each whole or not at all; one that changes meanwhile is left out.
+    def read_usage(self, host: SshTarget, names: Collection[str] | None = None) -> Usage:
+        """Read its database; with ``names``, only the VMs that have these entries."""
 
-        :raises RefusedError: if oneadmin cannot log in, or cannot write to the directory.
+    def read_moves(self, host: SshTarget) -> Mapping[str, Move]:
+        """Read ``Usage.moves`` from its database's history records."""
+
+    def send(self, copies: Sequence[Copy], target: SshTarget, *, timeout_s: float) -> list[Copy]:
+        """Copy each whole or not at all; returns the target's new copies, which are hidden.
+
+        :raises RefusedError: if space is short, or oneadmin cannot log in or write.
         """
 
-    def add_history(self, host: SshTarget, path: str, versions: Sequence[Entry]) -> None: ...
+    def hide(self, copies: Sequence[Copy], *, is_follower: bool = False) -> list[Copy]:
+        """Returns them at their new place.
 
-    def withdraw(self, host: SshTarget, path: str, entries: Sequence[Entry]) -> None:
-        """Turn unchanged entries into spares, and forget their history; never on the leader."""
+        :param is_follower: nothing is hidden on a machine that has the virtual IP.
+        """
 
-    def retire(self, host: SshTarget, path: str, entries: Sequence[Entry]) -> None:
-        """Turn unchanged entries into spares. From then on they count as deleted."""
+    def put_in_use(self, copies: Sequence[Copy]) -> list[Copy]:
+        """Make each visible unless its name is taken, and record its time ``written``."""
 
-    def remove_spares(self, host: SshTarget, path: str, names: Sequence[str]) -> None: ...
+    def remove(self, copies: Sequence[Copy]) -> list[Copy]:
+        """Delete hidden copies. No other call destroys a version."""
+
+    def add_superseded(self, host: SshTarget, path: str, versions: Superseded) -> None: ...
+
+    def hide_at_boot(self, host: SshTarget) -> None:
+        """Have a node hide its entries whenever it boots while another server leads."""
 
     def copy_logs(self, source: SshTarget, target: SshTarget) -> None:
         """Add the lines of the VMs' logs that the target lacks."""

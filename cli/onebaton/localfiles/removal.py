@@ -2,17 +2,25 @@
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from posixpath import dirname
 
 from onebaton.concurrency.parallel import on_each
-from onebaton.config.inventory import is_accepted
-from onebaton.errors import OnebatonError, RefusedError
-from onebaton.localfiles.model import Listing, Owner, Usage
+from onebaton.errors import OnebatonError, RefusedError, UnavailableError
+from onebaton.localfiles.model import NAMED, Copy, Listing, SetAside
 from onebaton.localfiles.mover import Mover
+from onebaton.localfiles.problems import explain_unlisted
+from onebaton.localfiles.rules import Survey
+from onebaton.localfiles.surveying import Machines
+from onebaton.localfiles.transfers import bring
+from onebaton.localfiles.usage import Usage
 from onebaton.model.losses import offer_losses
 from onebaton.model.node import Node, NodeState, SshTarget
 from onebaton.ports import FrontEndConfiguration
 from onebaton.util.lists import name_some
+
+#: The paths that were added or changed on some nodes, and why a node's are unknown, by its name.
+Added = tuple[Collection[str], Mapping[str, str]]
 
 
 @dataclass
@@ -20,9 +28,8 @@ class RemovalGuard:
     """Moves what only these nodes have to the leader, or refuses.
 
     :param find_servers: returns the leader's machine, if one answers, and those of all servers.
-    :param list_added: returns the paths outside of OpenNebula's directories that were added or
-        changed on these nodes.
-    :param accepted: VMs, images and paths that the operator gives up.
+    :param list_kept: returns the machines of the old generation.
+    :param list_added: looks outside of OpenNebula's directories.
     :param is_vanished_safe: the platform deletes no disk that a vanished node has left.
     :ivar gives_up_all: the operator has confirmed that the whole zone is destroyed.
     """
@@ -30,136 +37,179 @@ class RemovalGuard:
     mover: Mover
     configuration: Callable[[], FrontEndConfiguration]
     find_servers: Callable[[], tuple[SshTarget | None, Sequence[SshTarget]]]
-    list_added: Callable[[Sequence[SshTarget]], Collection[str]]
-    accepted: Collection[str]
+    list_kept: Callable[[], Sequence[SshTarget]]
+    list_added: Callable[[Sequence[SshTarget]], Added]
     is_vanished_safe: bool
     gives_up_all: bool = False
 
     def clear(self, nodes: Sequence[Node]) -> None:
         """Return only if the nodes may be destroyed."""
-        disks = self.mover.disks
+        mover, doomed = self.mover, [node.host for node in nodes]
         running = [node.host for node in nodes if node.state is NodeState.RUNNING]
-        if self.gives_up_all or self.mover.is_clone:
-            on_each(running, disks.release)
+        if self.gives_up_all or mover.is_clone:
+            on_each(running, mover.disks.release)
             return
-        names = ", ".join(node.spec.name for node in nodes)
-        self.mover.reporter.progress(f"looking for disks, images and edits on {names}")
+        names = [host.name for host in doomed]
+        mover.reporter.progress(f"looking for disks, images and edits on {', '.join(names)}")
         leader, servers = self.find_servers()
-        survivors = [host for host in servers if host not in {node.host for node in nodes}]
-        survivors.sort(key=lambda host: host != leader)
+        survivors = sorted((h for h in servers if h not in doomed), key=lambda h: h != leader)
         leader = leader if leader in survivors else None
-        listings = self._list_reachable(running)
+        listings = self._list(running, leader)
         if listings:
             self._save_edits([*listings], survivors)
-        logged = [host for host in listings if leader and self.mover.copy_logs(host, leader)]
+        logged = []
+        for host in listings:
+            if leader is not None:
+                mover.require_outside_files(host, leader, leader)
+                if mover.copy_logs(host, leader):
+                    logged.append(host)
         # The files come last: a hypervisor may still be sending a VM to a former leader.
-        for host, listing in listings.items():
-            self._move_files(host, listing, leader)
-        unread = [node for node in nodes if node.host not in listings]
-        spares = {host: [*listing.list_spares()] for host, listing in listings.items()}
-        if unread or any(spares.values()):
-            missing = self._find_missing(survivors, with_moving=bool(unread))
-            self._keep_last_spares(spares, missing)
-            self._account_for(unread, missing)
+        listings = self._list([*listings], leader)
+        if len(listings) < len(doomed) or any(map(_has_had_files, listings.values())):
+            survey = self._save_files(nodes, listings, leader, survivors)
+            logged = [host for host in logged if host in survey.listings]
+        mover.notes.save_set_aside(mover.notes.load_set_aside(except_on=names))
         # If this fails, the platform only keeps more.
-        on_each(logged, disks.release)
+        on_each(logged, mover.disks.release)
 
-    def _list_reachable(self, hosts: Sequence[SshTarget]) -> dict[SshTarget, Listing]:
-        answers = on_each(hosts, self.mover.disks.list_files)
+    def _list(
+        self, hosts: Sequence[SshTarget], leader: SshTarget | None
+    ) -> dict[SshTarget, Listing]:
+        """List those that answer. One that answers, but cannot be listed, is refused."""
+        disks = self.mover.disks
+        places = {dirname(owner.path) for owner in self.mover.notes.load_owners()}
+        if leader is not None and hosts:
+            places |= disks.read_usage(leader, names=()).places
+        answers = on_each(hosts, lambda host: disks.list_files(host, places=sorted(places)))
+        for host, answer in answers.items():
+            if not isinstance(answer, Listing | UnavailableError):
+                self._require_given_up(host, answer)
         return {host: found for host, found in answers.items() if isinstance(found, Listing)}
 
-    def _move_files(self, host: SshTarget, listing: Listing, leader: SshTarget | None) -> None:
-        paths = [path for path, _ in listing.list_entries()]
-        if leader is None:
-            usage = Usage({owner.path: owner for owner in self.mover.notes.owners.load() or ()})
-            self._require_accepted(host, usage, paths, RefusedError("no other server leads"))
-            return
-        link = self.mover.link(leader, host)
-        try:
-            self.mover.fetch(link, lambda path: not self._is_loss_accepted(link.usage, path))
-        except OnebatonError as error:
-            self._require_accepted(host, link.usage, link.pending or paths, error)
-
-    def _require_accepted(
-        self, host: SshTarget, usage: Usage, paths: Sequence[str], cause: OnebatonError
-    ) -> None:
-        if lost := [path for path in paths if not self._is_loss_accepted(usage, path)]:
-            names = name_some([*dict.fromkeys(map(usage.describe, lost))])
-            losses = [_name_loss(usage, path) for path in lost]
-            raise RefusedError(
-                f"{host.name} is not destroyed: it may have the only copy of {names}",
-                details=[f"the files were not moved: {cause.message}", *cause.details],
-                resolution=f"{cause.resolution or 'Check `onebaton status`.'} To discard the "
-                f"files: {offer_losses(losses)}",
-                losses=losses,
-            ) from cause
-
-    def _is_loss_accepted(self, usage: Usage, path: str) -> bool:
-        return is_accepted(_name_loss(usage, path), self.accepted)
-
-    def _keep_last_spares(
-        self, spares: Mapping[SshTarget, Sequence[str]], missing: Sequence[Owner]
-    ) -> None:
-        usage = Usage({owner.path: owner for owner in missing})
-        cause = RefusedError(
-            "no server has them in a datastore, and this node has a spare copy",
-            resolution="Restore the spare (docs/local-files.md).",
-        )
-        for host, paths in spares.items():
-            self._require_accepted(host, usage, [*filter(usage.find_owner, paths)], cause)
-
-    def _account_for(self, unread: Sequence[Node], missing: Sequence[Owner]) -> None:
-        """What the database lists, and no other server has, may be on these machines."""
-        if not unread:
-            return
-        existing = [
-            node.spec.name
-            for node in unread
-            if node.state is not NodeState.VANISHED or not self.is_vanished_safe
-        ]
-        refused = [one for one in missing if not is_accepted(one.id, self.accepted)]
-        if existing and refused:
-            raise RefusedError(
-                f"{', '.join(existing)} cannot be read, and may have the only copy of "
-                f"{name_some(refused)}",
-                details=[f"{owner}: {owner.path}" for owner in refused],
-                resolution="If OpenNebula is transferring them, wait. Otherwise start the machine, "
-                "or save them from its disk (docs/local-files.md). To destroy it all the same, "
-                "add: " + offer_losses([owner.id for owner in refused]),
-                losses=[owner.id for owner in refused],
-            )
-        if missing:
-            self.mover.warn(
-                f"the only copy of {name_some(missing)} may have been on "
-                f"{', '.join(node.spec.name for node in unread)}. A podman host keeps the files in "
-                "the node's volume (docs/local-files.md)"
-            )
-
-    def _find_missing(
-        self, survivors: Sequence[SshTarget], *, with_moving: bool
-    ) -> Sequence[Owner]:
-        listings = self._list_reachable(survivors)
-        for host in listings:
-            with suppress(OnebatonError):
-                return self.mover.find_missing(host, listings.values(), with_moving=with_moving)
-        present = {path for listing in listings.values() for path, _ in listing.list_entries()}
-        stored = self.mover.notes.owners.load() or ()
-        missing = [owner for owner in stored if owner.path not in present]
-        # A database may be readable although its machine's files cannot be listed.
-        for host in survivors if with_moving else ():
-            with suppress(OnebatonError):
-                return [*dict.fromkeys((*missing, *self.mover.record_owners(host).moving))]
-        return missing
+    def _require_given_up(self, host: SshTarget, cause: OnebatonError) -> None:
+        if not self.mover.accepts(f"files:{host.name}"):
+            raise explain_unlisted(host, cause) from cause
+        self.mover.warn(f"{host.name} was not checked for disks and edits: {cause.message}")
 
     def _save_edits(self, hosts: Sequence[SshTarget], keepers: Sequence[SshTarget]) -> None:
-        saved = self.configuration().save_edits(
-            hosts, keepers, added=self.list_added(hosts), accepted=self.accepted
-        )
-        for text in saved:
+        added, unread = self.list_added(hosts)
+        for host in hosts:
+            if host.name in unread:
+                self._require_given_up(host, OnebatonError(unread[host.name]))
+        accepted = self.mover.accepted
+        for text in self.configuration().save_edits(hosts, keepers, added=added, accepted=accepted):
             self.mover.warn(text)
 
+    def _save_files(
+        self,
+        nodes: Sequence[Node],
+        listings: Mapping[SshTarget, Listing],
+        leader: SshTarget | None,
+        survivors: Sequence[SshTarget],
+    ) -> Survey:
+        """Returns the survey which shows that the nodes have no only copy left."""
+        doomed = [node.host for node in nodes]
+        kept = [host for host in self.list_kept() if host not in (*survivors, *doomed)]
+        hosts, down = (*survivors, *kept, *doomed), frozenset(doomed).difference(listings)
+        if leader is None:
+            cause: OnebatonError = RefusedError("no other server leads")
+            survey = self._survey_without_leader(hosts, down, survivors, listings)
+        else:
+            survey, cause = self._move(Machines(leader, hosts, frozenset(kept), down), doomed)
+        for host in listings.keys() & survey.unread.keys():
+            self._require_given_up(host, survey.unread[host])
+        if left := [survey.describe(copy) for copy in self._list_only_copies(survey, doomed)]:
+            raise _explain_unmoved(left, cause) from cause
+        self._account_for([node for node in nodes if node.host not in survey.listings], survey)
+        return survey
 
-def _name_loss(usage: Usage, path: str) -> str:
-    """The value of ``--accept-loss`` for an entry."""
-    owner = usage.find_owner(path)
-    return owner.id if owner is not None else path
+    def _move(
+        self, machines: Machines, doomed: Sequence[SshTarget]
+    ) -> tuple[Survey, OnebatonError]:
+        """Returns the last survey, and the reason if the nodes still have only copies."""
+        mover = self.mover
+        cause: OnebatonError = RefusedError("they have changed during their copy")
+        survey = mover.settle(machines)
+        if copies := self._list_only_copies(survey, doomed):
+            try:
+                bring(mover.disks, copies, survey.listings[machines.leader])
+            except OnebatonError as error:
+                cause = error
+            survey = mover.settle(machines)
+        return survey, cause
+
+    def _survey_without_leader(
+        self,
+        hosts: tuple[SshTarget, ...],
+        down: frozenset[SshTarget],
+        survivors: Sequence[SshTarget],
+        listings: Mapping[SshTarget, Listing],
+    ) -> Survey:
+        """Ask any survivor's database. Without one, all that the state lists counts as missing."""
+        for host in survivors:
+            with suppress(OnebatonError):
+                survey = self.mover.surveyor.survey(Machines(host, hosts, down=down))
+                return replace(survey, leader=None)
+        owners = {owner.path: owner for owner in self.mover.notes.load_owners()}
+        return Survey(None, listings, Usage(owners), own=frozenset(map(dirname, owners)))
+
+    def _list_only_copies(self, survey: Survey, doomed: Collection[SshTarget]) -> list[Copy]:
+        """One copy of each version that has to be kept, and that no other machine has."""
+        surviving = {
+            (c.path, c.entry.version) for c in survey.list_unused() if c.host not in doomed
+        }
+        only = {}
+        for copy in filter(survey.must_keep, survey.list_unused()):
+            key = copy.path, copy.entry.version
+            if key not in surviving and not self._accepts(survey.describe(copy)):
+                only[key] = copy
+        return [*only.values()]
+
+    def _accepts(self, version: SetAside) -> bool:
+        return self.mover.accepts(version.id) or self.mover.accepts(version.id.rpartition("@")[0])
+
+    def _account_for(self, unread: Sequence[Node], survey: Survey) -> None:
+        """What the database or the state lists, and no other machine has, may be on these."""
+        names = [node.spec.name for node in unread]
+        if not names:
+            return
+        owners = [owner for path, owner in survey.missing.items() if not survey.list_current(path)]
+        owners += survey.list_uncertain()
+        seen = {survey.describe(c).id for c in (*survey.list_unused(), *survey.in_use.values())}
+        noted = self.mover.notes.load_set_aside()
+        versions = [one for one in noted if one.machine in names and one.id not in seen]
+        refused = {one.id: str(one) for one in owners if not self.mover.accepts(one.id)}
+        refused |= {one.id: one.id for one in versions if not self._accepts(one)}
+        # A lost zone is restored without a decision if that destroys nothing.
+        has_vanished = all(node.state is NodeState.VANISHED for node in unread)
+        if refused and not (survey.leader is None and has_vanished and self.is_vanished_safe):
+            raise RefusedError(
+                f"{', '.join(names)} cannot be read, and may have the only copy of "
+                f"{name_some([*refused.values()], NAMED)}",
+                details=[*(f"{one}: {one.path}" for one in owners), *map(str, versions)],
+                resolution="If OpenNebula is transferring them, wait. Otherwise start the machine, "
+                "or save them from its disk (docs/local-files.md). To destroy it all the same, "
+                f"add: {offer_losses(refused)}",
+                losses=[*refused],
+            )
+        if lost := [*owners, *(one.id for one in versions)]:
+            self.mover.warn(
+                f"the only copy of {name_some(lost)} may have been on {', '.join(names)}. A podman "
+                "host keeps the files in the node's volume (docs/local-files.md)"
+            )
+
+
+def _has_had_files(listing: Listing) -> bool:
+    return any(one.entries or one.hidden or one.superseded for one in listing.directories.values())
+
+
+def _explain_unmoved(versions: Sequence[SetAside], cause: OnebatonError) -> RefusedError:
+    losses = [one.id.rpartition("@")[0] for one in versions]
+    owners = name_some([*dict.fromkeys(one.owner for one in versions)], NAMED)
+    return RefusedError(
+        f"{versions[0].machine} is not destroyed: it may have the only copy of {owners}",
+        details=[f"the files were not moved: {cause.message}", *cause.details, *map(str, versions)],
+        resolution=f"{cause.resolution or 'Check `onebaton status`.'} To discard the files: "
+        f"{offer_losses(losses)}",
+        losses=losses,
+    )

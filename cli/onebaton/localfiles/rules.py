@@ -1,158 +1,230 @@
-"""Decides what to copy between two machines' versions of one directory. No I/O.
+"""Decides which version of an entry is used, hidden, kept or removed. No I/O.
 
-One rule prevents every loss: a version is replaced or removed only if the history of the other
-machine has it. Where neither machine has seen the other's version, both are kept. The leader's
-stays in use, unless a former leader has already set it aside.
+1. A copy is put in use only if the database shows it to be current.
+2. What a guest writes to is visible on the leader alone. After a failover, a VM then has no disk
+   instead of an outdated one.
+3. A version is removed only if it is superseded: it was in use, and a user has changed, resumed or
+   deleted it. Every other version is set aside until the operator names it.
 """
 
-from collections.abc import Collection, Iterable, Iterator
-from dataclasses import dataclass
-from hashlib import sha256
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+from posixpath import basename, dirname
 
-from onebaton.localfiles.model import Directory, Entry, Listing, Transfer, Usage
+from onebaton.errors import OnebatonError
+from onebaton.localfiles.model import UNREADABLE, Copy, Listing, Owner, SetAside, Superseded
+from onebaton.localfiles.usage import Usage
+from onebaton.model.node import SshTarget
+from onebaton.util.lists import grouped
 
-
-def name_conflict(entry: Entry) -> str:
-    """The name under which a version is kept beside another one."""
-    return f"{entry.name}.conflict-{sha256(entry.version.encode()).hexdigest()[:8]}"
-
-
-def _has_set_aside(directory: Directory, entry: Entry) -> bool:
-    return Entry(name_conflict(entry), entry.version) in directory.history
-
-
-@dataclass(frozen=True, slots=True)
-class Comparison:
-    """The directory at ``path`` on the leader, and on another machine."""
-
-    path: str
-    leader: Listing
-    other: Listing
-    usage: Usage
-
-    @property
-    def at_leader(self) -> Directory:
-        return self.leader.directories[self.path]
-
-    @property
-    def at_other(self) -> Directory:
-        return self.other.directories[self.path]
-
-    def is_needed(self, name: str) -> bool:
-        return self.usage.find_owner(f"{self.path}/{name}") is not None
-
-    def list_to_send(self) -> Iterator[Transfer]:
-        """What the other machine needs before it leads."""
-        deployed = self._deployed(self.leader) | self._deployed(self.other)
-        for name, entry in self.at_leader.entries.items():
-            theirs = self.at_other.entries.get(name)
-            if name in deployed or theirs == entry or self.usage.work.defers(name, self.at_leader):
-                continue
-            if theirs is None:
-                yield Transfer(entry, name)
-            elif self._is_kept(theirs):
-                yield Transfer(entry, name, theirs.version)
-            elif entry not in self.at_other.history:
-                yield Transfer(entry, name, theirs.version, keep_as=name_conflict(theirs))
-
-    def list_to_fetch(self) -> Iterator[Transfer]:
-        """What only the other machine has."""
-        deployed_here, deployed_there = self._deployed(self.leader), self._deployed(self.other)
-        for name, entry in self.at_other.entries.items():
-            if name in deployed_there or self._is_kept(entry):
-                continue
-            ours = self.at_leader.entries.get(name)
-            # It has vanished from the leader, so it may be older than what the database expects.
-            if name in deployed_here or entry in self.at_leader.history:
-                yield Transfer(entry, name_conflict(entry))
-            elif ours is None:
-                yield Transfer(entry, name)
-            elif ours in self.at_other.history:
-                yield Transfer(entry, name, ours.version)
-            elif self.is_needed(name) and _has_set_aside(self.at_other, ours):
-                yield Transfer(entry, name, ours.version, keep_as=name_conflict(ours))
-            else:
-                yield Transfer(entry, name_conflict(entry))
-
-    def find_at_risk(self, transfers: Iterable[Transfer], *, is_adopted: bool) -> set[str]:
-        """The paths of the VMs that a user can have resumed from an earlier copy on the leader.
-
-        :param is_adopted: the leader did not hide its copies while it was a follower.
-        """
-        earlier = {past.name for past in self.at_leader.history} if is_adopted else set()
-        names = {one.name for one in transfers if one.replaces or one.name in earlier}
-        return {f"{self.path}/{name}" for name in names - self.usage.arriving if name.isdecimal()}
-
-    def list_to_preserve(self, paths: Collection[str]) -> Iterator[Transfer]:
-        """Second copies for those of these VMs that have left: a driver removes the first one."""
-        for name, entry in self.at_other.entries.items():
-            has_left = f"{self.path}/{name}" in paths and not self.is_needed(name)
-            if has_left and not _has_set_aside(self.at_leader, entry):
-                yield Transfer(entry, name_conflict(entry))
-
-    def list_deleted(self) -> list[Entry]:
-        """The other machine's copies of what users have deleted, or moved to a hypervisor."""
-        return [e for e in self._list_removable() if e.name not in self.at_leader.entries]
-
-    def list_consumed(self) -> list[Entry]:
-        """The leader's copies of what the other machine had, and its drivers have removed."""
-        absent = (
-            self.at_leader.entries.keys() - {*self.at_other.entries} - self._deployed(self.leader)
-        )
-        entries = (self.at_leader.entries[name] for name in sorted(absent))
-        return [entry for entry in entries if entry in self.at_other.history]
-
-    def list_misleading(self) -> list[Entry]:
-        """A follower's copies that OpenNebula would use after a failover, although outdated."""
-        return [
-            entry
-            for entry in self._list_removable()
-            if entry.name not in self.usage.arriving
-            if entry.name.isdecimal()
-            or self.is_needed(entry.name)
-            or self.at_leader.entries.get(entry.name) != entry
-        ]
-
-    def list_useless_spares(self, directory: Directory) -> list[str]:
-        deleted = {entry.name for entry in self.at_leader.history} - self.at_leader.entries.keys()
-        return sorted(name for name in directory.spares & deleted if not self.is_needed(name))
-
-    def _list_removable(self) -> Iterator[Entry]:
-        # A VM can arrive on a hypervisor at any moment.
-        is_hypervisor = self.usage.is_hypervisor(self.other)
-        deployed = self._deployed(self.other)
-        for name, entry in self.at_other.entries.items():
-            is_in_use = name in deployed or (is_hypervisor and name.isdecimal())
-            if self.other.runs_drivers:
-                # Its drivers may also be reading any image.
-                is_in_use |= self.usage.work.includes(name) or not name.isdecimal()
-            if not is_in_use and self._is_kept(entry):
-                yield entry
-
-    def _is_kept(self, entry: Entry) -> bool:
-        """Whether the leader has this version or a later one, or users have deleted it."""
-        leader = self.at_leader
-        if leader.entries.get(entry.name) == entry or _has_set_aside(leader, entry):
-            return True
-        is_missing = entry.name not in leader.entries and self._is_required(entry.name)
-        return entry in leader.history and not is_missing
-
-    def _is_required(self, name: str) -> bool:
-        """Unlike an image, its snapshots may be deleted while the database lists it."""
-        return f"{self.path}/{name}" in self.usage.owners
-
-    def _deployed(self, machine: Listing) -> frozenset[str]:
-        return self.usage.list_deployed(machine, machine.directories[self.path])
+#: In the name under which onebaton 0.3.0 has kept a version beside another one.
+_CONFLICT = ".conflict-"
 
 
-def list_new_history(source: Directory, target: Directory) -> list[Entry]:
-    """An entry's history is passed on once the target has had the entry, or both lack it.
+@dataclass(frozen=True)
+class Survey:
+    """The files of all machines, and the database as it was right after their listing.
 
-    A user may change the target's copy as soon as it has arrived.
+    :param unread: the machines without a listing, and why.
+    :param kept: those of the old generation, whose copies stay visible for a rollback.
+    :param own: the owners' directories that are on the leader's own disk.
+    :param changed: the paths whose owner has moved during the listings.
     """
-    return [
-        past
-        for past in source.history - target.history
-        if (entry := source.entries.get(past.name)) == target.entries.get(past.name)
-        or entry in target.history
-    ]
+
+    leader: SshTarget | None
+    listings: Mapping[SshTarget, Listing]
+    usage: Usage
+    unread: Mapping[SshTarget, OnebatonError] = field(default_factory=dict)
+    kept: frozenset[SshTarget] = frozenset()
+    own: frozenset[str] = frozenset()
+    changed: frozenset[str] = frozenset()
+
+    @cached_property
+    def in_use(self) -> Mapping[str, Copy]:
+        """The leader's visible entries, by path."""
+        return self.listings[self.leader].list_visible() if self.leader else {}
+
+    @cached_property
+    def unused(self) -> Mapping[str, Sequence[Copy]]:
+        """All other copies of the zone's files, by path."""
+        copies = (copy for listing in self.listings.values() for copy in listing.list_copies())
+        return grouped((copy.path, copy) for copy in copies if self._is_unused(copy))
+
+    def list_unused(self) -> Iterator[Copy]:
+        for copies in self.unused.values():
+            yield from copies
+
+    def _is_unused(self, copy: Copy) -> bool:
+        usage, path = self.usage, copy.path
+        if copy.entry.is_hidden:
+            return True
+        if copy.host == self.leader or usage.is_deployed(self.listings[copy.host], path):
+            return False
+        # An adopted machine may serve other files, such as backups.
+        is_owned = path in usage.owners or path in usage.moving or usage.is_left_over(copy)
+        return is_owned or bool(copy.host.identity)
+
+    def is_busy(self, path: str) -> bool:
+        """Whether a driver may be changing it, so that the database says nothing certain."""
+        return path in self.changed or path in self.usage.moving or self.usage.work.includes(path)
+
+    def is_superseded(self, copy: Copy) -> bool:
+        directories = [listing.at(copy.directory) for listing in self.listings.values()]
+        if any(directory.has_superseded(copy.entry) for directory in directories):
+            return True
+        # onebaton 0.3.0 has also recorded disks that were overwritten by mistake.
+        if self.usage.is_writable(copy.path) or self.usage.find_move(copy.path):
+            return False
+        key = copy.entry.name, copy.entry.version
+        return any(key in directory.former for directory in directories)
+
+    def is_duplicate(self, copy: Copy) -> bool:
+        used = self.in_use.get(copy.path)
+        return used is not None and used.entry.version == copy.entry.version != UNREADABLE
+
+    # What is used
+
+    def list_current(self, path: str) -> list[Copy]:
+        """The unused copies that may be put in use, the best one first."""
+        usage = self.usage
+        # A VM's driver would overwrite it with files that may not be derived from it.
+        is_on_hypervisor = usage.find_owner(path) is not None and not usage.is_needed(path)
+        if is_on_hypervisor or self.is_busy(path):
+            return []
+        copies = self.unused.get(path, ())
+        current = [
+            copy for copy in copies if usage.is_current(copy) and not self.is_superseded(copy)
+        ]
+        return sorted(current, key=lambda copy: (-copy.entry.written, copy.host != self.leader))
+
+    def list_to_use(self) -> Iterator[Copy]:
+        for path in self.unused:
+            if path not in self.in_use:
+                yield from self.list_current(path)[:1]
+
+    @cached_property
+    def missing(self) -> Mapping[str, Owner]:
+        """The VMs and images whose current files the leader needs, and lacks."""
+        missing = {}
+        for path, owner in self.usage.owners.items():
+            is_local = dirname(path) in self.own or path in self.unused
+            is_lacking = path not in self.in_use or self._is_outdated(self.in_use[path])
+            if is_local and is_lacking and self.usage.is_needed(path) and not self.is_busy(path):
+                missing[path] = owner
+        return missing
+
+    def list_uncertain(self) -> list[Owner]:
+        """The VMs and images whose only copy may be on the way to or from any front-end."""
+        usage = self.usage
+        owners = [*usage.moving.values()]
+        for path, owner in usage.owners.items():
+            if self.is_busy(path) and (path in usage.persistent or path not in self.in_use):
+                owners.append(owner)
+        return [owner for owner in owners if dirname(owner.path) in self.own]
+
+    # What is hidden
+
+    def list_outdated(self) -> list[Copy]:
+        """The leader's visible entries that must not be used."""
+        return [copy for copy in self.in_use.values() if self._is_outdated(copy)]
+
+    def _is_outdated(self, used: Copy) -> bool:
+        usage, path, listing = self.usage, used.path, self.listings[used.host]
+        if self.is_busy(path) or usage.is_deployed(listing, path):
+            return False
+        if self.is_superseded(used):
+            later = (copy.entry.written > used.entry.written for copy in self.list_current(path))
+            if any(later):
+                return True
+        if not listing.at(used.directory).is_own or used.entry.version == UNREADABLE:
+            return False
+        if usage.is_vm_directory(path) and usage.is_hosted(basename(path)):
+            return usage.is_left_over(used)
+        return usage.is_needed(path) and not usage.is_current(used) and not self._is_newest(used)
+
+    def _is_newest(self, image: Copy) -> bool:
+        """Whether it is an image, and no machine can have a later version of it."""
+        if self.usage.is_vm_directory(image.path) or self.unread or self.list_current(image.path):
+            return False
+        others = self.unused.get(image.path, ())
+        return all(other.entry.modified <= image.entry.modified for other in others)
+
+    def list_unproven(self) -> Iterator[Copy]:
+        """The images that stay in use without a proof, because they are the newest that exist.
+
+        There is no proof after ``onevm recover --success``, or if someone has copied an image that
+        its last VM did not write to.
+        """
+        for path, used in self.in_use.items():
+            is_at_rest = self.usage.is_needed(path) and not self.is_busy(path)
+            is_judged = is_at_rest and used.directory in self.own
+            if is_judged and not self.usage.is_current(used) and self._is_newest(used):
+                yield used
+
+    def list_misleading(self) -> list[Copy]:
+        """The followers' copies that OpenNebula could use after a failover, although outdated."""
+        return [copy for copy in self.list_unused() if self._is_misleading(copy)]
+
+    def _is_misleading(self, copy: Copy) -> bool:
+        usage, path, listing = self.usage, copy.path, self.listings[copy.host]
+        if copy.entry.is_hidden or copy.host in self.kept or copy.entry.version == UNREADABLE:
+            return False
+        is_vm = usage.is_vm_directory(path)
+        # Its drivers may be reading any image.
+        if listing.runs_drivers and (usage.work.includes(path) or not is_vm):
+            return False
+        if is_vm and copy.entry.name in usage.arriving:
+            return False
+        # The current version can arrive on a hypervisor at any moment, and boot there.
+        if is_vm and usage.is_hypervisor(listing):
+            return usage.is_needed(path) and not self.is_busy(path) and not usage.is_current(copy)
+        if usage.is_writable(path) or self.is_superseded(copy) or not usage.is_current(copy):
+            return True
+        # An image can be made persistent.
+        return bool(copy.host.identity) and path in usage.owners
+
+    # What is kept
+
+    def must_keep(self, copy: Copy) -> bool:
+        """Whether only the operator may give this unused version up."""
+        # Without its current files, an earlier version is the best that is left of an owner.
+        return not self.is_duplicate(copy) and (
+            copy.path in self.missing or not self.is_superseded(copy)
+        )
+
+    def list_set_aside(self) -> dict[Copy, SetAside]:
+        runs_drivers = any(listing.runs_drivers for listing in self.listings.values())
+        copies = [copy for path, copy in self.in_use.items() if _CONFLICT in basename(path)]
+        for copy in filter(self.must_keep, self.list_unused()):
+            # What a former leader's driver works on follows with its result.
+            if runs_drivers and self.is_busy(copy.path):
+                continue
+            copies.append(copy)
+        return {copy: self.describe(copy) for copy in copies}
+
+    def describe(self, copy: Copy) -> SetAside:
+        name = f"{self.usage.name_loss(copy.path)}@{copy.entry.digest}"
+        owner = self.usage.describe(copy.path.partition(_CONFLICT)[0])
+        return SetAside(name, owner, copy.host.name, copy.location, copy.entry.modified)
+
+    def list_removable(self) -> Iterator[Copy]:
+        """Hidden copies of no use. A follower keeps its newest, which the next copy reuses."""
+        for path, copies in self.unused.items():
+            if self.is_busy(path):
+                continue
+            hidden = (copy for copy in copies if copy.entry.is_hidden and not self.must_keep(copy))
+            for host, own in grouped((copy.host, copy) for copy in hidden).items():
+                own.sort(key=lambda copy: (self.is_duplicate(copy), copy.entry.written))
+                yield from own[:-1] if host != self.leader and path in self.in_use else own
+
+    def list_new_superseded(self, host: SshTarget) -> dict[str, Superseded]:
+        """By directory, what other machines know to be superseded, and this one does not."""
+        news: dict[str, dict[tuple[str, str], int]] = {}
+        for listing in self.listings.values():
+            for path, directory in listing.directories.items():
+                known = self.listings[host].at(path).superseded
+                for key, until in directory.superseded.items():
+                    if until > known.get(key, -1):
+                        news.setdefault(path, {})[key] = until
+        return {**news}

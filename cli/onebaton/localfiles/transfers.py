@@ -1,115 +1,129 @@
-"""Copies between the leader and one other machine, in rounds: list both, decide, copy."""
+"""Brings versions to another machine, and compares two machines for a leader change."""
 
-from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property
 from secrets import token_hex
+from typing import Self
 
-from onebaton.errors import RefusedError
-from onebaton.localfiles.model import UNREADABLE, Listing, Transfer, Usage
+from onebaton.errors import RefusedError, StepFailedError
+from onebaton.localfiles.model import NAMED, UNREADABLE, Copy, Listing
 from onebaton.localfiles.ports import Disks
-from onebaton.localfiles.rules import Comparison, list_new_history
+from onebaton.localfiles.surveying import without_mounted
+from onebaton.localfiles.usage import Usage
 from onebaton.model.node import SshTarget
 from onebaton.util.lists import name_some
 
-#: For one copy, which may be the first of terabytes. A stalled one ends after two minutes.
+#: For one copy, which may be the first of terabytes. A stalled one ends after minutes.
 ROUND_TIMEOUT_S = 7 * 86400.0
-#: Stays free on the target, whose database may be on the same disk.
-RESERVE_KIB = 512 * 1024
-NAMED = 10
-
-#: What is to be copied in each directory.
-Work = Sequence[tuple[Comparison, Sequence[Transfer]]]
 
 
-@dataclass
-class Link:
-    """The leader and another machine.
+def bring(
+    disks: Disks, copies: Sequence[Copy], target: Listing, timeout_s: float = ROUND_TIMEOUT_S
+) -> list[Copy]:
+    """Return the target's copies of these versions, after sending those that it lacks.
 
-    :param warn: is told of each conflict.
-    :param also: directories of the leader that are sent although they are on shared storage.
-    :ivar usage: of the last round in which the machines differed.
-    :ivar copied: the path of each entry whose copy has begun.
-    :ivar pending: those of the last round.
-    :ivar runs_drivers: of the other machine's last listing.
+    A version that has changed meanwhile is left out.
     """
-
-    disks: Disks
-    leader: SshTarget
-    other: SshTarget
-    warn: Callable[[str], None]
-    also: frozenset[str] = frozenset()
-    usage: Usage = field(default_factory=Usage, init=False)
-    copied: dict[str, None] = field(default_factory=dict, init=False)
-    pending: list[str] = field(default_factory=list, init=False)
-    runs_drivers: bool = field(default=False, init=False)
-
-    def compare(self, source: SshTarget) -> list[Comparison]:
-        """Compare the directories in which ``source`` has, or has had, any files."""
-        is_sending, token = source == self.leader, token_hex(8)
-        first = self.disks.list_files(source, self.also if is_sending else (), token)
-        paths = [p for p, d in first.directories.items() if d.entries or d.history or d.spares]
-        if not paths:
-            return []
-        second = self.disks.list_files(self.other if is_sending else self.leader, paths)
-        # One machine may have mounted the very directory of the other.
-        paths = [path for path in paths if second.directories[path].token != token]
-        if not is_sending or _has_difference(first, second, paths):
-            self.usage = self.disks.read_usage(self.leader)
-        leader, other = (first, second) if is_sending else (second, first)
-        self.runs_drivers = other.runs_drivers
-        return [Comparison(path, leader, other, self.usage) for path in paths]
-
-    def copy(self, source: SshTarget, work: Work, timeout_s: float = ROUND_TIMEOUT_S) -> list[str]:
-        """Returns the paths of these entries. Only the next comparison shows that they arrived."""
-        is_sending = source == self.leader
-        target, needed_kib = self.other if is_sending else self.leader, 0
-        self.pending = [f"{one.path}/{t.entry.name}" for one, transfers in work for t in transfers]
-        self.copied |= dict.fromkeys(self.pending)
-        for found, transfers in work:
-            there = found.at_other if is_sending else found.at_leader
-            needed_kib += sum(t.entry.size_kib for t in transfers if t.name not in there.spares)
-            _require_readable(source, found.path, transfers)
-            if transfers and needed_kib + RESERVE_KIB > there.free_kib:
-                raise RefusedError(
-                    f"the files of {source.name} need {(needed_kib + RESERVE_KIB) >> 10} MiB on "
-                    f"{target.name}, and {there.free_kib >> 10} MiB are free",
-                    resolution=f"Enlarge the storage of {found.path} there, then run the same "
-                    "command again.",
-                )
-        for found, transfers in work:
-            sides = (found.at_leader, found.at_other)
-            if history := list_new_history(*(sides if is_sending else sides[::-1])):
-                self.disks.add_history(target, found.path, history)
-            if transfers:
-                self.disks.transfer(source, target, found.path, transfers, timeout_s=timeout_s)
-                self._warn_of_conflicts(found.path, transfers, source, target)
-        return [*self.pending]
-
-    def describe(self, paths: Iterable[str], limit: int | None = NAMED) -> str:
-        return name_some([*dict.fromkeys(map(self.usage.describe, paths))], limit)
-
-    def _warn_of_conflicts(
-        self, path: str, transfers: Sequence[Transfer], source: SshTarget, target: SshTarget
-    ) -> None:
-        for one in transfers:
-            if one.keep_as or one.name != one.entry.name:
-                unused, used = (target, source) if one.keep_as else (source, target)
-                self.warn(
-                    f"{unused.name} had another version of "
-                    f"{self.usage.describe(f'{path}/{one.entry.name}')} than {used.name}. "
-                    f"It is kept as {path}/{one.keep_as or one.name} on {target.name}: check "
-                    "which one is current (docs/local-files.md)"
-                )
-
-
-def _has_difference(one: Listing, other: Listing, paths: Sequence[str]) -> bool:
-    return any(one.directories[path].entries != other.directories[path].entries for path in paths)
-
-
-def _require_readable(source: SshTarget, path: str, transfers: Sequence[Transfer]) -> None:
-    if names := [f"{path}/{t.entry.name}" for t in transfers if t.entry.version == UNREADABLE]:
+    if unreadable := [copy for copy in copies if copy.entry.version == UNREADABLE]:
+        paths = name_some([copy.location for copy in unreadable], NAMED)
         raise RefusedError(
-            f"oneadmin on {source.name} cannot read {name_some(names, NAMED)}",
+            f"oneadmin on {unreadable[0].host.name} cannot read {paths}",
             resolution="Give oneadmin permission to read it, or remove it. Then run the same "
             "command again.",
         )
+    places: dict[tuple[str, str], str] = {}
+    for own in target.list_copies():
+        places.setdefault((own.path, own.entry.version), own.entry.place)
+    present, lacking = [], []
+    for copy in copies:
+        if place := places.get((copy.path, copy.entry.version)):
+            present.append(Copy(target.host, copy.directory, replace(copy.entry, place=place)))
+        else:
+            lacking.append(copy)
+    return present + disks.send(lacking, target.host, timeout_s=timeout_s)
+
+
+def describe_paths(usage: Usage, paths: Iterable[str]) -> str:
+    return name_some([*dict.fromkeys(map(usage.describe, paths))], NAMED)
+
+
+def make_unsettled_error(source: SshTarget, names: str) -> StepFailedError:
+    return StepFailedError(
+        f"files on {source.name} could not be copied unchanged: {names}",
+        resolution="Wait until nothing writes to them, then run the same command again. The "
+        "target's file system has to keep modification times in microseconds.",
+    )
+
+
+@dataclass(frozen=True)
+class Comparison:
+    """The machine whose visible entries are the valid ones, and one that has to get them."""
+
+    source: Listing
+    target: Listing
+    usage: Usage
+
+    @classmethod
+    def read(
+        cls,
+        disks: Disks,
+        source: SshTarget,
+        target: SshTarget,
+        *,
+        leader: SshTarget,
+        names: Collection[str] | None = None,
+        also: Collection[str] = (),
+    ) -> Self:
+        """``names`` and ``also`` are those of ``Disks.list_files`` on the source."""
+        token = token_hex(8)
+        ours = disks.list_files(source, also=also, names=names, token=token)
+        paths = [path for path, one in ours.directories.items() if one.entries or one.superseded]
+        theirs = disks.list_files(target, also=paths, names=names)
+        compared = {p: one for p, one in theirs.directories.items() if p not in ours.shared}
+        ours = without_mounted(ours, theirs, token)
+        theirs = without_mounted(replace(theirs, directories=compared), theirs, token)
+        has_files = any(ours.list_copies()) or any(theirs.list_copies())
+        return cls(ours, theirs, disks.read_usage(leader, names) if has_files else Usage())
+
+    @cached_property
+    def ours(self) -> dict[str, Copy]:
+        """The source's visible entries, except those that belong to a hypervisor."""
+        return self._list_movable(self.source)
+
+    @cached_property
+    def theirs(self) -> dict[str, Copy]:
+        return self._list_movable(self.target)
+
+    def _list_movable(self, listing: Listing) -> dict[str, Copy]:
+        return {
+            path: copy
+            for path, copy in listing.list_visible().items()
+            if not self.usage.is_deployed(listing, path)
+            and not self.usage.is_deployed(self.target, path)
+        }
+
+    def is_deferred(self, copy: Copy) -> bool:
+        """Whether a driver is changing it. It follows with that driver's result."""
+        return self.usage.work.defers(copy.entry.name, self.source.at(copy.directory))
+
+    def is_equal(self, ours: Copy) -> bool:
+        """Whether the target has it in use, with the time that proves it current."""
+        theirs = self.theirs.get(ours.path)
+        return (
+            theirs is not None
+            and theirs.entry.version == ours.entry.version != UNREADABLE
+            and theirs.entry.written == ours.entry.written
+        )
+
+    def is_replaced(self, theirs: Copy) -> bool:
+        """Whether the target must not use it, because the source has another version or none."""
+        usage, path = self.usage, theirs.path
+        if path in self.ours:
+            return self.ours[path].entry.version != theirs.entry.version
+        # A VM can arrive on a hypervisor at any moment, but not one whose files the leader lacks.
+        if usage.is_vm_directory(path) and usage.is_hypervisor(self.target):
+            return usage.is_needed(path)
+        if self.source.at(theirs.directory).has_superseded(theirs.entry):
+            return True
+        return self.target.at(theirs.directory).is_own and usage.is_needed(path)

@@ -1,33 +1,46 @@
 # For entries.sh. Reads sorted lines "./PATH//KIND KIBIBYTES DETAILS", and prints a line for each
-# entry. A plain file's version needs no digest, and so no process.
-function finish(    digest) {
-  if (!count) return
-  if (is_unreadable) printf "unreadable"
-  else if (lines ~ /^\/\/f/) printf "%s", details
-  else {
-    fflush()
-    digest = "sha256sum | head -c 24"
-    printf "%s", lines | digest
-    close(digest)
-  }
-  printf "\t%.0f\t%s\n", size, name
-  count = size = is_unreadable = 0
-  lines = ""
-}
+# entry. One sha256sum digests all of them, from files in the directory ENVIRON["scratch"].
 {
   rest = substr($0, 3)
-  own = substr(rest, 1, index(rest, "/") - 1)
-  if (own "" != name "") finish()
-  name = own
+  name = substr(rest, 1, index(rest, "/") - 1)
+  sub(/\.snap$/, "", name)
+  if (!(name in number)) names[number[name] = ++count] = name
+  n = number[name]
   rest = substr(rest, length(name) + 1)
   at = index(rest, "//")
   details = substr(rest, at + 2)
   split(details, field, " ")
-  # Microseconds: a file may change in the second of its copy, and not all file systems keep more.
-  if (field[1] == "f") details = field[3] "-" substr(field[4], 1, index(field[4], ".") + 6)
-  if (field[1] == "u") is_unreadable = 1
-  lines = lines substr(rest, 1, at + 2) details "\n"
-  size += field[2]
-  count++
+  if (field[1] == "f") {
+    # Microseconds: a file may change in the second of its copy, and not all file systems keep more.
+    details = field[3] "-" substr(field[4], 1, index(field[4], ".") + 6)
+    if (field[4] + 0 > modified[n]) modified[n] = field[4] + 0
+    if (field[5] + 0 > changed[n]) changed[n] = field[5] + 0
+  }
+  if (field[1] == "u") is_unreadable[n] = 1
+  # A plain file needs no digest.
+  version[n] = (lines[n] == "" && rest ~ /^\/\/f/) ? details : ""
+  lines[n] = lines[n] substr(rest, 1, at + 2) details "\n"
+  size[n] += field[2]
 }
-END { finish() }
+END {
+  for (n = 1; n <= count; n++) {
+    if (is_unreadable[n]) version[n] = "unreadable"
+    if (version[n] != "") continue
+    file = ENVIRON["scratch"] "/" n
+    printf "%s", lines[n] > file
+    close(file)
+    # In batches, because a container has little space there.
+    if (++waiting == 2000) digest()
+  }
+  if (waiting) digest()
+  for (n = 1; n <= count; n++) {
+    if (version[n] == "") exit 1
+    printf "%s\t%.0f\t%.6f\t%.0f\t%s\n", version[n], size[n], changed[n] ? changed[n] : 1, int(modified[n]), names[n]
+  }
+}
+function digest(    command, line) {
+  command = "cd \"$scratch\" && sha256sum * && rm *"
+  while ((command | getline line) > 0) version[substr(line, 67) + 0] = substr(line, 1, 24)
+  close(command)
+  waiting = 0
+}

@@ -9,7 +9,7 @@ from typing import Self
 from onebaton.model.facts import LogPosition
 from onebaton.model.image import Schema
 from onebaton.model.node import name_build
-from onebaton.model.zone import Zone
+from onebaton.model.zone import Server, Zone
 
 #: For ``onedb`` on a whole database: with 50,000 VMs an upgrade took 160 to 195 s.
 ONEDB_TIMEOUT_S = 4 * 3600.0
@@ -133,6 +133,10 @@ class CutoverRecord:
         if self.phase is CutoverPhase.CUTTING and self.served_at is not None:
             return CutoverState.ROLLING_BACK
         return CutoverState[self.phase.name]
+
+    @property
+    def kept_servers(self) -> tuple[Server, ...]:
+        return () if self.state is CutoverState.FINAL else self.zone.servers
 
     @property
     def is_switching(self) -> bool:

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from enum import Enum
 
-from onebaton.model.cutover import CutoverRecord, CutoverState
+from onebaton.model.cutover import CutoverRecord
 from onebaton.model.facts import FrontEndFacts
 from onebaton.model.node import Node, SshTarget
 from onebaton.model.zone import OnedSettings, Quorum, RaftState, RaftStatus, Server, Zone, majority
@@ -163,9 +163,7 @@ class World:
     @property
     def kept_servers(self) -> tuple[Server, ...]:
         """Servers of the old generation, as long as a cut-over can be rolled back."""
-        if self.last_cutover is None or self.last_cutover.state is CutoverState.FINAL:
-            return ()
-        return self.last_cutover.zone.servers
+        return self.last_cutover.kept_servers if self.last_cutover is not None else ()
 
     def why_uninspected(self, host: SshTarget) -> str:
         return self.unseen.get(host.name, f"no answer over ssh at {host.address}")

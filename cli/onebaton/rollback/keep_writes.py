@@ -8,7 +8,7 @@ new servers start again by themselves; after it, the old ones do.
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 
 from onebaton.concurrency.parallel import in_background, on_all, on_each
@@ -20,7 +20,7 @@ from onebaton.errors import (
     StepFailedError,
     UnavailableError,
 )
-from onebaton.localfiles.mover import list_holders
+from onebaton.localfiles.surveying import Machines
 from onebaton.model.cutover import CutoverRecord, CutoverState, RollbackMethod
 from onebaton.model.node import SshTarget
 from onebaton.model.world import World
@@ -134,9 +134,8 @@ def _require_space(ctx: StepContext, sides: Sides) -> None:
 def _copy_files_back(switch: Switch) -> FileHandOver:
     """To the old leader, which wins the election unless another server's log is newer."""
     mover, source = switch.ctx.mover, switch.sides.new[0]
-    mover.collect(source, [host for host in list_holders(switch.world) if host in switch.new.hosts])
-    # The old leader would use its copy from before the cut.
-    mover.warn_of_missing(source)
+    # The other old servers will be followers.
+    mover.collect(replace(Machines.of(switch.world, source), kept=frozenset(switch.sides.old[:1])))
     files = FileHandOver(mover, source, switch.sides.old[0])
     files.include_shared(also_empty=len(switch.record.zone.servers) == 1)
     for old in switch.sides.old:

@@ -13,7 +13,7 @@ from onebaton.concurrency.waiting import Pending
 from onebaton.cutover.new_leader import forget, stop_and_mask_all
 from onebaton.cutover.old_generation import OldGeneration, name_servers
 from onebaton.errors import OnebatonError, RefusedError
-from onebaton.localfiles.mover import list_holders
+from onebaton.localfiles.surveying import Machines
 from onebaton.model.cutover import CutoverState, RollbackMethod, RollbackProgress, RollbackStage
 from onebaton.model.world import World
 from onebaton.model.zone import Server
@@ -98,13 +98,9 @@ class RollBack(Step):
 
 def _give_files_to_winner(switch: Switch) -> None:
     """At once: after a slow or interrupted start, another server than the prepared one may lead."""
-    ctx, holders = switch.ctx, list_holders(switch.world)
-    for server, host in switch.old.servers.items() if holders else ():
-        if leads(ctx, server):
-            # The new leader's versions come first, as they are the newest.
-            ctx.mover.collect(
-                host, sorted(holders, key=lambda one: one not in switch.sides.new[:1])
-            )
+    for server, host in switch.old.servers.items():
+        if leads(switch.ctx, server):
+            switch.ctx.mover.gather_on(replace(Machines.of(switch.world, host), kept=frozenset()))
 
 
 def _keep_dump(switch: Switch, progress: RollbackProgress) -> RollbackProgress:

@@ -45,7 +45,7 @@ def _warn_of_local_files(context: Context, world: World) -> None:
     leader = world.leader
     if leader is None or leader.facts is None or not leader.facts.local_datastores:
         return
-    if owners := [*context.mover.record_owners(leader.host).owners.values()]:
+    if owners := context.mover.record_owners(leader.host):
         context.reporter.warn(
             f"the backup lacks the files of {name_some(owners, 5)}, which are only on the disk of "
             f"{leader.host.name}"

@@ -12,7 +12,10 @@ from onebaton.health.checkup import collect_checkup
 from onebaton.health.doctor import DoctorView, diagnose
 from onebaton.hypervisors.upgrade import can_reach_hosts
 from onebaton.jobs.rules import describe_jobs
+from onebaton.localfiles.problems import list_findings
+from onebaton.localfiles.surveying import Machines
 from onebaton.model.facts import ConfigChange, Undecided, Unknown
+from onebaton.model.finding import Finding
 from onebaton.model.references import Reference
 from onebaton.model.world import World
 from onebaton.node.access.answers import query_each
@@ -37,6 +40,7 @@ def examine(context: Context, *, window_s: float) -> DoctorView:
     inputs = collect_inputs(context, desired, world, window_s=window_s, log_in=True)
     references, stranded = _find_references(context, world), _find_stranded(context, world)
     checkup = replace(inputs.checkup, references=references, stranded=stranded)
+    checkup = replace(checkup, files=_check_files(context, world))
     if context.config.upgrades_hosts and can_reach_hosts(world):
         upgrade = observe_hosts(context, world, "doctor", desired.image.version)
         inputs = replace(inputs, host_findings=tuple(upgrade.run_preflight(world)))
@@ -129,6 +133,16 @@ def _find_stranded(context: Context, world: World) -> tuple[str, ...] | Unknown:
         return Unknown(error.message)
     found = context.courier.without_kept(found)
     return tuple(str(op) for op in found if op.origin in (Origin.FORMER, Origin.OLD))
+
+
+def _check_files(context: Context, world: World) -> tuple[Finding, ...] | Unknown:
+    if context.config.clone is not None:
+        return ()
+    try:
+        survey = context.mover.survey(Machines.of(world, leader_of(world).host))
+    except OnebatonError as error:
+        return Unknown(error.message)
+    return (*list_findings(survey, context.mover.list_set_aside(survey)),)
 
 
 def _find_changed_files(

@@ -16,6 +16,7 @@ from onebaton.util.plural import plural
 from onebaton.views import StepRow
 
 STEP_ID, DELIVERY_ID = "operations:recover", "operations:deliver"
+FILES_ID = "operations:files"
 
 
 @dataclass
@@ -47,7 +48,7 @@ class RecoveryRun:
         if world.cutting or tenure in self._done:
             return False
         # The files come first: an operation that is repeated may need them.
-        ctx.mover.gather(world)
+        self._gather_files(ctx, world)
         started_at, begin = ctx.clock.now(), ctx.clock.monotonic()
         recovery = Recovery(context.operations, context.courier, ctx, context.notes.recovery, world)
         earlier, self._decisions = self._decisions, recovery.run(origins, is_stopped)
@@ -61,6 +62,15 @@ class RecoveryRun:
         row = StepRow(STEP_ID, what, started_at, took_s, "done", proved)
         self.recorder.steps.append(replace(row, outcome="failed") if counts["undecided"] else row)
         return True
+
+    def _gather_files(self, ctx: StepContext, world: World) -> None:
+        started_at, begin = ctx.clock.now(), ctx.clock.monotonic()
+        ctx.mover.gather(world)
+        if changes := ctx.mover.changes:
+            what, took_s = "give the leader its disks and images", ctx.clock.monotonic() - begin
+            row = StepRow(FILES_ID, what, started_at, took_s, "done", "; ".join(changes))
+            self.recorder.steps.append(row)
+            changes.clear()
 
     def _record_deliveries(self, ctx: StepContext) -> None:
         if count := len(self.context.courier.notes) - self._reported:
@@ -85,6 +95,9 @@ class RecoveryRun:
 
     def require_decided(self) -> None:
         if (failure := self.context.mover.failure) is not None:
+            # Missing files must not hide the remedies for the operations.
+            for decision in self.undecided:
+                self.context.reporter.warn(decision.note)
             raise failure
         if self.undecided:
             raise StrandedError(self.undecided, self.context.options.command_line("recover"))

@@ -1,6 +1,10 @@
-"""``recover``: ends the operations that a failover has interrupted."""
+"""``recover``: gives a new leader its files, and ends the operations that were interrupted."""
+
+from collections.abc import Sequence
 
 from onebaton.context import Context
+from onebaton.localfiles.choices import Choices
+from onebaton.localfiles.surveying import Machines
 from onebaton.operations.model import Origin
 from onebaton.rollout.steps.step import leader_of
 from onebaton.usecases.change import begin_change, require_no_clone
@@ -9,7 +13,10 @@ from onebaton.util.plural import plural
 from onebaton.views import ReportView
 
 
-def recover_operations(context: Context) -> ReportView:
+def recover_operations(
+    context: Context, use: Sequence[str] = (), discard: Sequence[str] = ()
+) -> ReportView:
+    """``use`` and ``discard`` name versions of disks and images that are set aside."""
     require_no_clone(context, "the hypervisors")
     context.platform.check()
     found = context.courier.without_kept(context.operations.survey(leader_of(observe(context))))
@@ -22,7 +29,12 @@ def recover_operations(context: Context) -> ReportView:
         origins.append(Origin.OLD)
     with begin_change(context, "recover") as change:
         world = observe(context)
-        leader_of(world)
+        machines = Machines.of(world, leader_of(world).host)
+        choices = Choices(context.mover, machines, lambda question: context.confirm(question, ""))
+        for name in use:
+            choices.use(name)
+        if discard:
+            choices.discard(discard)
         change.recover(world, origins)
-        state = "are recovered" if change.recorder.steps else "were not found"
-        return change.report(f"zone {context.config.zone.name}: interrupted operations {state}")
+        result = "recovered" if change.recorder.steps else "interrupted operations were not found"
+        return change.report(f"zone {context.config.zone.name}: {result}")

@@ -151,7 +151,7 @@ def _create_machines(change: Change, *, is_resumed: bool) -> tuple[str, ...]:
     if not is_resumed or {node.spec for node in nodes} != set(step.nodes):
         if nodes:
             # No server remains to store these copies, and the backup has the configuration.
-            context.removal.accepted = {*context.removal.accepted, PASSED_ON_PATTERN}
+            context.mover.accepted = {*context.mover.accepted, PASSED_ON_PATTERN}
             # In one change: with the last node, the hypervisors' network would be removed.
             context.platform.apply(step.nodes, recreate=[node.spec.name for node in nodes])
         # The unfinished changes of the old zone ended with it.

@@ -42,6 +42,7 @@ set -- -type f
 if [ -z "$(find "$logs" -maxdepth 1 -name '[0-9]*.log' "$@" -print -quit 2>/dev/null)" ]; then
     remove_volume logs
 fi
-if [ -z "$(find "$files/datastores" -name '.*' -prune -o "$@" -print -quit 2>/dev/null)" ]; then
+if [ -z "$(find "$files/datastores" "$files"/datastores/*/.onebaton/copies "$files"/datastores/*/.onebaton/spare \
+    -name '.*' -prune -o "$@" -print -quit 2>/dev/null)" ]; then
     remove_volume files
 fi

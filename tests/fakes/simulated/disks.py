@@ -1,11 +1,19 @@
-"""The port ``Disks`` in a simulated cluster: one datastore; contents serve as versions."""
+"""The port ``Disks`` in a simulated cluster: one datastore; contents serve as versions.
 
+A name of digits is a VM's directory. A name like ``image3`` is a persistent image.
+"""
+
+import itertools
+from collections.abc import Callable
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from tests.fakes.simulated.machines import FakeMachine, find_machine
 
 from onebaton.errors import StepFailedError
-from onebaton.localfiles.model import Directory, Entry, Listing, Owner, Usage
+from onebaton.localfiles.manifest import require_space
+from onebaton.localfiles.model import VISIBLE, Copy, Directory, Entry, Listing, Owner
+from onebaton.localfiles.usage import Move, Usage
 from onebaton.model.node import SshTarget
 
 if TYPE_CHECKING:
@@ -14,69 +22,185 @@ if TYPE_CHECKING:
 DATASTORE = "/var/lib/one/datastores/0"
 
 
+def _succeed(_call: str, _machine: str) -> None:
+    """No call fails."""
+
+
+def owner_of(name: str) -> Owner:
+    if name.isdecimal():
+        return Owner(f"vm:{name}", f"web{name}", f"{DATASTORE}/{name}")
+    return Owner(f"image:{name.removeprefix('image')}", "data", f"{DATASTORE}/{name}")
+
+
 class FakeDisks:
-    """:ivar undeployed: ids of the VMs whose files the database places on the leader."""
+    """The machines' files, and what the database says about them.
+
+    :ivar at_rest: the names whose files the database places on the leader.
+    :ivar taken: those whose VM runs on a hypervisor.
+    :ivar before_call: is told each listing and copy with its machine, and may raise an error.
+    :ivar loses_copies: no copy arrives, and none reports an error.
+    """
 
     def __init__(self, cluster: "SimulatedCluster") -> None:
         self.cluster = cluster
-        self.undeployed: set[str] = set()
-        self.moving: tuple[Owner, ...] = ()
+        self.at_rest: set[str] = set()
+        self.taken: set[str] = set()
+        self.moving: set[str] = set()
+        self.moves: dict[str, Move] = {}
+        self.before_call: Callable[[str, str], None] = _succeed
+        self.loses_copies = False
         self.size_kib = 1
         self.copy_s = 0.0
+        self._now = 1_800_000_000
+        self._written: dict[str, int] = {}
+
+    # OpenNebula's drivers
+
+    def bring_back(self, machine: str, name: str, contents: str) -> None:
+        """Undeploy a VM, or detach an image. That overwrites what the machine has."""
+        self._now += 10
+        self._written[contents] = self._now
+        self.moves[owner_of(name).id] = Move(self._now - 5, self._now, self._now)
+        self.cluster.machines[machine].images[name] = contents
+        self.at_rest.add(name)
+        self.taken.discard(name)
+
+    def take(self, machine: str, name: str) -> str | None:
+        """Resume a VM, or boot from an image; returns the contents, if the machine has any."""
+        images = self.cluster.machines[machine].images
+        if name not in images:
+            return None
+        self.at_rest.remove(name)
+        self.taken.add(name)
+        return images.pop(name) if name.isdecimal() else images[name]
+
+    def boot(self, name: str) -> None:
+        machine = self.cluster.machines[name]
+        if machine.hides_at_boot and self.cluster.reached_by_clients() is not None:
+            for entry in self._list(machine, None).entries.values():
+                del machine.images[entry.name]
+                self._store_hidden(machine, entry)
+
+    # The port
 
     def _machine(self, host: SshTarget) -> FakeMachine:
         return find_machine(self.cluster.machines, host)
 
-    def list_files(self, host, also=(), token=""):  # noqa: ARG002 - nothing is shared
-        machine = self._machine(host)
-        entries = {name: Entry(name, text, self.size_kib) for name, text in machine.images.items()}
-        machine.history |= {*entries.values()}
-        spares, free_kib = frozenset(machine.spares), machine.disk_free_bytes >> 10
-        return Listing({DATASTORE: Directory(True, entries, machine.history, spares, free_kib)})
+    def list_files(self, host, *, names=None, **_):
+        self.before_call("list", host.name)
+        return Listing(host, {DATASTORE: self._list(self._machine(host), names)})
+
+    def _list(self, machine: FakeMachine, names) -> Directory:
+        files = {(VISIBLE, name): text for name, text in machine.images.items()} | machine.hidden
+        entries = []
+        for (place, name), text in files.items():
+            if names is None or name in names:
+                if text not in self._written:
+                    self._written[text] = self._now = self._now + 1
+                modified = self._written[text]
+                written = machine.written.setdefault((name, text), modified)
+                entries.append(Entry(name, text, self.size_kib, written, modified, place))
+        visible = {entry.name: entry for entry in entries if not entry.is_hidden}
+        for entry in visible.values():
+            machine.used.setdefault((entry.name, entry.version), self._now)
+        gone = {key: at for key, at in machine.used.items() if machine.images.get(key[0]) != key[1]}
+        hidden = tuple(entry for entry in entries if entry.is_hidden)
+        return Directory(True, visible, hidden, machine.superseded | gone)
+
+    def read_stamps(self, host, _also=()):
+        self.before_call("list", host.name)
+        return {**self._machine(host).images}
 
     def find_own(self, _host, paths):
         return frozenset(paths)
 
-    def read_usage(self, host):
+    def find_outside(self, _source, _target, _images):
+        return {}
+
+    def read_usage(self, host, names=None):  # noqa: ARG002 - there are few VMs
+        self.before_call("read", host.name)
         if self._machine(host).database is None:
             raise StepFailedError(f"{host.name} has no database")
-        owners = (Owner(f"vm:{n}", f"web{n}", f"{DATASTORE}/{n}") for n in sorted(self.undeployed))
-        return Usage({owner.path: owner for owner in owners}, moving=self.moving)
+        known = {name: owner_of(name) for name in sorted(self.at_rest | self.taken | self.moving)}
+        images = {name for name in known if not name.isdecimal()}
+        return Usage(
+            owners={known[name].path: known[name] for name in sorted(self.at_rest | images)},
+            hosts={"kvm1": frozenset(self.taken - images)},
+            vms={name: owner.name for name, owner in known.items() if owner.is_vm},
+            moving={known[name].path: known[name] for name in self.moving},
+            systems=frozenset({DATASTORE}),
+            persistent=frozenset(known[name].path for name in images),
+            attached=frozenset(known[name].path for name in images & self.taken),
+        )
 
-    def transfer(self, source, target, _path, transfers, **_):
-        for one in transfers:
+    def read_moves(self, _host):
+        return {**self.moves}
+
+    def _is_unchanged(self, copy: Copy) -> bool:
+        machine, entry = self._machine(copy.host), copy.entry
+        if entry.is_hidden:
+            return machine.hidden.get((entry.place, entry.name)) == entry.version
+        return machine.images.get(entry.name) == entry.version
+
+    def _store_hidden(self, machine: FakeMachine, entry: Entry) -> Entry:
+        places = (f".onebaton/copies/{number}" for number in itertools.count(1))
+        place = next(place for place in places if (place, entry.name) not in machine.hidden)
+        machine.hidden[place, entry.name] = entry.version
+        machine.written[entry.name, entry.version] = entry.written
+        machine.used.pop((entry.name, entry.version), None)
+        return replace(entry, place=place)
+
+    def send(self, copies, target, **_):
+        arrived = []
+        for copy in copies:
             with self.cluster.change(f"copy_files {target.name}", before_s=self.copy_s):
-                machine, text = self._machine(target), one.entry.version
-                if self._machine(source).images.get(one.entry.name) != text:
-                    continue
-                if machine.images.get(one.name, "") != one.replaces:
-                    continue
-                if one.keep_as:
-                    machine.images[one.keep_as] = one.replaces
-                machine.spares.pop(one.entry.name, None)
-                machine.images[one.name] = text
-                machine.history |= {Entry(one.name, text)}
+                self.before_call("copy", target.name)
+                machine = self._machine(target)
+                space = {"written_kib": self.size_kib, "free_kib": machine.disk_free_bytes >> 10}
+                require_space(copy.host, target, DATASTORE, **space)
+                if self._is_unchanged(copy) and not self.loses_copies:
+                    arrived.append(Copy(target, DATASTORE, self._store_hidden(machine, copy.entry)))
+        return arrived
 
-    def add_history(self, host, _path, versions):
-        with self.cluster.change(f"add_history {host.name}"):
-            self._machine(host).history |= {*versions}
+    def hide(self, copies, *, is_follower=False):
+        hidden = []
+        for copy in copies:
+            with self.cluster.change(f"hide {copy.host.name}"):
+                machine = self._machine(copy.host)
+                if self._is_unchanged(copy) and not (is_follower and machine.holds_vip):
+                    del machine.images[copy.entry.name]
+                    hidden.append(replace(copy, entry=self._store_hidden(machine, copy.entry)))
+        return hidden
 
-    def withdraw(self, host, _path, entries):
-        for entry in entries:
-            with self.cluster.change(f"withdraw {host.name}"):
-                machine = self._machine(host)
-                if not machine.holds_vip and machine.images.get(entry.name) == entry.version:
-                    machine.history = frozenset(e for e in machine.history if e.name != entry.name)
-                    machine.spares[entry.name] = machine.images.pop(entry.name)
+    def put_in_use(self, copies):
+        used = []
+        for copy in copies:
+            with self.cluster.change(f"put_in_use {copy.host.name}"):
+                machine, entry = self._machine(copy.host), copy.entry
+                is_taken = entry.is_hidden and entry.name in machine.images
+                if self._is_unchanged(copy) and not is_taken:
+                    machine.hidden.pop((entry.place, entry.name), None)
+                    machine.images[entry.name] = entry.version
+                    machine.written[entry.name, entry.version] = entry.written
+                    machine.used[entry.name, entry.version] = self._now
+                    used.append(replace(copy, entry=replace(entry, place=VISIBLE)))
+        return used
 
-    def retire(self, host, _path, entries):
-        machine = self._machine(host)
-        for entry in (one for one in entries if machine.images.get(one.name) == one.version):
-            machine.spares[entry.name] = machine.images.pop(entry.name)
+    def remove(self, copies):
+        removed = []
+        for copy in copies:
+            with self.cluster.change(f"remove_copy {copy.host.name}"):
+                if self._is_unchanged(copy):
+                    del self._machine(copy.host).hidden[copy.entry.place, copy.entry.name]
+                    removed.append(copy)
+        return removed
 
-    def remove_spares(self, host, _path, names):
-        for name in names:
-            self._machine(host).spares.pop(name, None)
+    def add_superseded(self, host, _path, versions):
+        with self.cluster.change(f"add_superseded {host.name}"):
+            self._machine(host).superseded |= versions
+
+    def hide_at_boot(self, host):
+        self._machine(host).hides_at_boot = True
 
     def copy_logs(self, source, target):
         """Simulated VMs have no logs."""

@@ -17,7 +17,6 @@ from functools import lru_cache
 from itertools import takewhile
 
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError, UnavailableError
-from onebaton.localfiles.model import Entry
 from onebaton.model.facts import (
     ConfigChange,
     FrontEndFacts,
@@ -154,7 +153,8 @@ class FakeMachine:
     :param is_outdated: they arrived after its ``oned`` had started.
     :param starts_with_vip: each start of its ``oned`` adds the virtual IP.
     :param images: contents by name, of the files in its datastores.
-    :param history: and ``spares``, as in ``localfiles.model.Directory``.
+    :param hidden: the same for its hidden copies, by place and name.
+    :param written: with ``used`` and ``superseded``, onebaton's records by name and version.
     :param edits: changes by hand on this machine, which ``changes`` has too.
     :param saved: edits of other machines that are stored here, without effect.
     :param passed_on: those that are stored here although the leader had them.
@@ -193,8 +193,11 @@ class FakeMachine:
     is_outdated: bool = False
     starts_with_vip: bool = False
     images: dict[str, str] = field(default_factory=dict)
-    history: frozenset[Entry] = frozenset()
-    spares: dict[str, str] = field(default_factory=dict)
+    hidden: dict[tuple[str, str], str] = field(default_factory=dict)
+    written: dict[tuple[str, str], int] = field(default_factory=dict)
+    used: dict[tuple[str, str], int] = field(default_factory=dict)
+    superseded: dict[tuple[str, str], int] = field(default_factory=dict)
+    hides_at_boot: bool = False
     edits: tuple[ConfigChange, ...] = ()
     saved: frozenset[ConfigChange] = frozenset()
     passed_on: frozenset[ConfigChange] = frozenset()

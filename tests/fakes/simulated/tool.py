@@ -115,8 +115,8 @@ class Tool:
     def check_rollback(self) -> None:
         usecases.rollback_check.check_rollback(self._context())
 
-    def recover(self) -> list[str]:
-        return self._run(usecases.recover.recover_operations)
+    def recover(self, *use: str) -> list[str]:
+        return self._run(usecases.recover.recover_operations, use)
 
     def finalize(self) -> list[str]:
         return self._run(usecases.finalize.finalize)

@@ -1,37 +1,48 @@
 """How a step that changes the leader gives its successor the files on the leader's own disk."""
 
-from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from collections.abc import Callable, Collection, Mapping
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field
 
-from onebaton.errors import RefusedError
-from onebaton.localfiles.model import Entry
-from onebaton.localfiles.mover import MAX_ROUNDS, Mover, make_unsettled_error
-from onebaton.localfiles.transfers import ROUND_TIMEOUT_S, Link
+from onebaton.errors import OnebatonError, RefusedError
+from onebaton.localfiles.model import Copy
+from onebaton.localfiles.mover import MAX_ROUNDS, Mover
+from onebaton.localfiles.transfers import (
+    ROUND_TIMEOUT_S,
+    Comparison,
+    bring,
+    describe_paths,
+    make_unsettled_error,
+)
 from onebaton.model.node import SshTarget
 from onebaton.rollout.steps.quiet import PostponedError
 
 #: What may be left to copy right before or in the downtime: 10 s at 1 Gbit/s.
 LAST_COPY_KIB = 1 << 20
+#: Of copies ahead, and of the whole step while more than that is left.
+ATTEMPTS = 3
 
 
 @dataclass
 class FileHandOver:
     """The leader's files are only read, so a failed leader change has nothing to undo.
 
+    The first round compares everything. Later ones look only at what has changed since.
+
+    :param is_follower: the successor can be elected at any moment. So what guests write to stays
+        hidden there until :meth:`reveal`.
     :param unfenced: a block in which the successor reaches its network file systems.
     """
 
     mover: Mover
     leader: SshTarget
     successor: SshTarget
+    is_follower: bool = False
     unfenced: Callable[[], AbstractContextManager[None]] = nullcontext
-    _link: Link = field(init=False)
-    #: What the last round has copied, or needed not to, by path.
-    _settled: dict[str, Entry] = field(default_factory=dict, init=False)
-
-    def __post_init__(self) -> None:
-        self._link = self.mover.link(self.leader, self.successor)
+    _also: frozenset[str] = field(default=frozenset(), init=False)
+    #: The leader's stamps at the last round. They are empty for what that round has left out.
+    _stamps: dict[str, str] | None = field(default=None, init=False)
+    _hidden: list[Copy] = field(default_factory=list, init=False)
 
     def include_shared(self, *, also_empty: bool) -> None:
         """Also send what the leader has on shared storage, and the successor on its own disk.
@@ -39,58 +50,46 @@ class FileHandOver:
         :param also_empty: otherwise an empty directory is taken for a mount that is missing.
         """
         disks = self.mover.disks
-        own = disks.find_own(self.successor, disks.list_files(self.leader).shared)
+        own = disks.find_own(self.successor, disks.list_files(self.leader, names=()).shared)
         if own and not also_empty:
-            listed = disks.list_files(self.successor).directories
-            own &= {path for path, directory in listed.items() if directory.entries}
-        self._link.also = own
+            own &= {copy.directory for copy in disks.list_files(self.successor).list_copies()}
+        self._also, self._stamps = own, None
 
     def copy_ahead(self) -> None:
         """While the zone serves. What drivers are writing is left for a later round."""
-        link = self._link
-        self._settled = dict(self.mover.disks.list_files(self.leader, link.also).list_entries())
-        if self._settled:
-            with self.unfenced():
-                for _ in range(MAX_ROUNDS):
-                    if not self._send():
-                        break
-        if link.copied:
-            names = f"{self.leader.name} to {self.successor.name}"
-            self.mover.reporter.note(f"copied from {names}: {link.describe(link.copied)}")
-
-    @contextmanager
-    def offering(self) -> Iterator[None]:
-        """Copy to a follower, which hides the copies again if the block leaves the leader alone."""
-        try:
-            self.copy_ahead()
-            yield
-        except (PostponedError, RefusedError):
-            self.mover.clear_follower(self.leader, self.successor)
-            raise
+        self.mover.prepare_boots([self.successor])
+        with self.unfenced():
+            self.mover.require_outside_files(self.leader, self.successor, self.leader)
+            for _ in range(ATTEMPTS):
+                if not self._send():
+                    break
 
     def copy_logs(self) -> None:
         self.mover.copy_logs(self.leader, self.successor)
 
     def require_little_left(self) -> None:
         """Postpone the step if users have added more than a downtime can copy."""
-        link, mover = self._link, self.mover
-        now = mover.disks.list_files(self.leader, link.also)
-        left = {path: e for path, e in now.list_entries() if self._settled.get(path) != e}
-        if _is_little(left):
+        disks = self.mover.disks
+        if not (names := self._list_changed(disks.read_stamps(self.leader, self._also))):
             return
-        link.usage = mover.disks.read_usage(self.leader)
-        for path, directory in now.directories.items():
-            deferred = (n for n in directory.entries if link.usage.work.defers(n, directory))
-            for name in (*link.usage.list_deployed(now, directory), *deferred):
-                left.pop(f"{path}/{name}", None)
-        if _is_little(left):
-            return
-        mover.postponements += 1
-        if mover.postponements < MAX_ROUNDS:
-            raise PostponedError(f"{link.describe(left)} must be copied first")
-        raise RefusedError(
+        now = disks.list_files(self.leader, also=self._also, names=names)
+        usage = disks.read_usage(self.leader, names)
+        left = {
+            path: copy.entry.size_kib
+            for path, copy in now.list_visible().items()
+            if not usage.is_deployed(now, path)
+            and not usage.work.defers(copy.entry.name, now.at(copy.directory))
+        }
+        if sum(left.values()) > LAST_COPY_KIB:
+            raise self._postpone(describe_paths(usage, left))
+
+    def _postpone(self, left: str) -> PostponedError | RefusedError:
+        self.mover.postponements += 1
+        if self.mover.postponements < ATTEMPTS:
+            return PostponedError(f"{left} must be copied first")
+        return RefusedError(
             f"the files on {self.leader.name} change too fast to copy the rest in the downtime",
-            details=[f"left to copy: {link.describe(left)}"],
+            details=[f"left to copy: {left}"],
             resolution="Wait until uploads and undeployments have ended, then run the same "
             "command again.",
         )
@@ -100,35 +99,72 @@ class FileHandOver:
 
         :param recheck: returns whether an operation may have ended since the last round.
         """
-        for _ in range(MAX_ROUNDS + 1):
+        for _ in range(MAX_ROUNDS):
             self.require_little_left()
-            is_changed = self._send(deletes=True)
-            if not recheck() and not is_changed:
+            differing = self._send()
+            if not recheck() and not differing:
                 return
+        raise self._postpone(differing or "the files of operations that keep ending")
+
+    def reveal(self) -> None:
+        """Put the successor's hidden copies in use, once the leader has stopped."""
+        disks = self.mover.disks
+        if not self._hidden:
+            return
+        try:
+            changed = self._list_changed(disks.read_stamps(self.leader, self._also))
+            disks.put_in_use([copy for copy in self._hidden if copy.entry.name not in changed])
+        except OnebatonError as error:
+            # The election comes first. Afterwards, the database says which of them are current.
+            self.mover.reporter.warn(f"{self.successor.name} gets its disks late: {error.message}")
 
     def finish(self, time_left: Callable[[], float]) -> None:
         """While neither server runs: the successor gets all that no driver is changing."""
-        for _ in range(MAX_ROUNDS + 1):
-            if not (changed := self._send(deletes=True, timeout_s=time_left())):
+        for _ in range(MAX_ROUNDS):
+            if not (differing := self._send(time_left())):
                 return
-        raise make_unsettled_error(self.leader, self._link.describe(changed))
+        raise make_unsettled_error(self.leader, differing)
 
-    def _send(self, *, deletes: bool = False, timeout_s: float = ROUND_TIMEOUT_S) -> list[str]:
-        """One round; returns the paths that it has changed."""
-        found = self._link.compare(self.leader)
-        work = [(one, [*one.list_to_send()]) for one in found]
-        changed = self._link.copy(self.leader, work, timeout_s)
-        for one in found:
-            for name, entry in one.at_leader.entries.items():
-                self._settled[f"{one.path}/{name}"] = entry
-                is_deferred = one.usage.work.defers(name, one.at_leader)
-                if is_deferred and one.at_other.entries.get(name) != entry:
-                    del self._settled[f"{one.path}/{name}"]
-            if deletes and (deleted := one.list_deleted()):
-                self.mover.disks.withdraw(self.successor, one.path, deleted)
-                changed += [f"{one.path}/{entry.name}" for entry in deleted]
-        return changed
+    def _list_changed(self, stamps: Mapping[str, str]) -> set[str]:
+        return {name for name, _ in stamps.items() ^ (self._stamps or {}).items()}
 
+    def _send(self, timeout_s: float = ROUND_TIMEOUT_S) -> str:
+        """Take one round; returns the objects that differed. Only a round without any is proof."""
+        disks, leader = self.mover.disks, self.leader
+        stamps = disks.read_stamps(leader, self._also)
+        names = None if self._stamps is None else self._list_changed(stamps)
+        if names is not None and not names:
+            return ""
+        found = Comparison.read(
+            disks, leader, self.successor, leader=leader, names=names, also=self._also
+        )
+        valid = {path: copy for path, copy in found.ours.items() if not found.is_deferred(copy)}
+        wanted = [copy for copy in valid.values() if not found.is_equal(copy)]
+        replaced = [copy for copy in found.theirs.values() if found.is_replaced(copy)]
+        done = {copy.path for copy in disks.hide(replaced, is_follower=self.is_follower)}
+        done -= {copy.path for copy in wanted}
+        arrived = self._install(found, bring(disks, wanted, found.target, timeout_s), names)
+        differing = {copy.path: copy for copy in (*wanted, *replaced)}
+        failed = [copy for path, copy in differing.items() if path not in done | arrived]
+        skipped = [copy for path, copy in found.source.list_visible().items() if path not in valid]
+        self._stamps = {**stamps} | {copy.entry.name: "" for copy in (*failed, *skipped)}
+        self._note_copied(found, [copy for copy in wanted if copy.path in arrived])
+        return describe_paths(found.usage, differing)
 
-def _is_little(entries: dict[str, Entry]) -> bool:
-    return sum(entry.size_kib for entry in entries.values()) <= LAST_COPY_KIB
+    def _install(
+        self, found: Comparison, copies: Collection[Copy], names: Collection[str] | None
+    ) -> set[str]:
+        """Put the successor's copies in use, now or in :meth:`reveal`; returns their paths."""
+        now: list[Copy] = []
+        later: list[Copy] = []
+        for copy in copies:
+            is_writable = found.usage.is_writable(copy.path)
+            (later if self.is_follower and is_writable else now).append(copy)
+        self._hidden = [c for c in self._hidden if names and c.entry.name not in names] + later
+        return {copy.path for copy in (*self.mover.disks.put_in_use(now), *later)}
+
+    def _note_copied(self, found: Comparison, copies: Collection[Copy]) -> None:
+        had = {(copy.path, copy.entry.version) for copy in found.target.list_copies()}
+        if new := [copy.path for copy in copies if (copy.path, copy.entry.version) not in had]:
+            names = f"{self.leader.name} to {self.successor.name}"
+            self.mover.reporter.note(f"copied from {names}: {describe_paths(found.usage, new)}")

@@ -6,7 +6,7 @@ from functools import partial
 from onebaton.concurrency.parallel import on_all
 from onebaton.concurrency.waiting import Pending
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError, UnavailableError
-from onebaton.localfiles.mover import list_holders
+from onebaton.localfiles.surveying import Machines
 from onebaton.model.node import SshTarget
 from onebaton.model.world import Health, Member, World
 from onebaton.model.zone import Quorum, RaftState, Server
@@ -95,14 +95,12 @@ class HandOver(Step):
         others = [m.host for m in world.members if m.host not in (old_host, new.host)]
         on_all(others, partial(require_parity, ctx, new.host))
         ctx.role.require_in_sync(with_tables=True)
-        if holders := list_holders(world):
-            ctx.mover.collect(old_host, holders)
-            self._files(ctx, world).copy_ahead()
-            ctx.mover.clear_follower(old_host, new.host)
+        ctx.mover.collect(Machines.of(world, old_host))
+        self._files(ctx, world).copy_ahead()
 
     def _files(self, ctx: StepContext, world: World) -> FileHandOver:
         new = member_named(world, self.to_server).host
-        return FileHandOver(ctx.mover, host_of(world, self.from_server), new)
+        return FileHandOver(ctx.mover, host_of(world, self.from_server), new, is_follower=True)
 
     def _is_begun(self, ctx: StepContext, world: World) -> bool:
         """Whether an earlier run has stopped the old leader, so that only the election is left."""
@@ -150,7 +148,8 @@ class HandOver(Step):
 
         files = self._files(ctx, world)
         files.copy_logs()
-        with files.offering(), ctx.guard.quiesce(world, self.find_next_release(world)) as look:
+        files.copy_ahead()
+        with ctx.guard.quiesce(world, self.find_next_release(world)) as look:
             files.catch_up(lambda: look() | ctx.guard.hold_results())
             ctx.wait_for(
                 f"{self.to_server} to catch up with {self.from_server.name}",
@@ -159,6 +158,7 @@ class HandOver(Step):
                 interval_s=0.1,
             )
             ctx.frontends.service.cut_off_leader(host_of(world, self.from_server), drain_s=DRAIN_S)
+            files.reveal()
 
     def verify(self, ctx: StepContext, world: World) -> str | None:
         new = member_named(world, self.to_server)
@@ -171,7 +171,7 @@ class HandOver(Step):
         wait_one_vip_holder(ctx, new.host)
         proved = prove_nothing_lost(ctx, host_of(world, self.from_server), new.host)
         ctx.role.announce()
-        ctx.mover.collect(new.host, [host_of(world, self.from_server)])
+        ctx.mover.gather_on(Machines.of(world, new.host))
         return proved
 
     def _start_again(self, ctx: StepContext, world: World) -> None:

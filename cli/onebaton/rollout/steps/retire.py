@@ -4,7 +4,7 @@ from dataclasses import dataclass, replace
 
 from onebaton.concurrency.waiting import Pending
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError
-from onebaton.localfiles.mover import list_holders
+from onebaton.localfiles.surveying import Machines
 from onebaton.model.image import short_name
 from onebaton.model.node import NodeSpec
 from onebaton.model.world import Member, World
@@ -65,7 +65,7 @@ class Retire(FollowerStep):
         host, leader = host_of(world, self.server), leader_of(world).server
         _wait_held_by_others(ctx, leader, self.server)
         # Nothing looks at an adopted machine once it has left the zone.
-        ctx.mover.collect(leader_of(world).host, {host} & {*list_holders(world)})
+        ctx.mover.collect(Machines.of(world, leader_of(world).host))
         # The hand-over has stopped the old leader already.
         is_stopped = any(m.host == host and is_stopped_and_masked(m) for m in world.members)
         if not is_stopped or host.name in world.vip_holders:
