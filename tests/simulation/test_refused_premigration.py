@@ -9,6 +9,8 @@ from tests.fakes.simulated.tool import Tool
 
 from onebaton.errors import StepFailedError
 from onebaton.model.facts import PremigrationStage
+from onebaton.planner import plan_roll
+from onebaton.rollout.steps.provision import Seed
 
 
 @pytest.fixture
@@ -33,3 +35,8 @@ def refused(monkeypatch) -> Tool:
 def test_the_next_run_finishes(refused: Tool):
     refused.roll()
     assert_served_by_the_new(refused.cluster, refused.desired)
+
+
+def test_its_plan_foresees_no_needless_seed(refused: Tool):
+    steps = plan_roll(refused.desired, refused.observe()).steps
+    assert [step for step in steps if isinstance(step, Seed)] == []

@@ -80,8 +80,13 @@ class CutOver(Step):
         world = replace(world, node_facts=world.node_facts | old)
         if self.method == "stand-by":
             last = LogPosition(index, index, 1)
+            # The cut gives all new nodes the same secrets, whatever a migrator has added to some.
+            own = world.node_facts.get(self.node)
+            digest = own.secret_digest if own is not None else None
             world = with_facts(
-                world, self.others, lambda facts: replace(facts, database=last, premigrated=None)
+                world,
+                self.others,
+                lambda facts: replace(facts, database=last, premigrated=None, secret_digest=digest),
             )
         spec = spec_named(situation, self.node)
         alone = Server(-1, spec.name, situation.desired.endpoint(spec.address))
