@@ -216,7 +216,7 @@ def test_what_the_previous_release_has_hidden_or_renamed_is_listed_and_can_be_ch
 def test_a_node_that_boots_hides_its_files_only_if_another_server_leads(two):
     two.hand_over(two.old, two.new)
     two.disks.hide_at_boot(two.new)
-    boot = "systemctl restart onebaton-hide-disks"
+    boot = f"bash -euo pipefail {BOOT_SCRIPT}"
     two.as_root(two.new, boot)
     two.assert_equal()
     answering = f"s/^vips=.*/vips={two.old.address}/; s/^port=.*/port=22/"

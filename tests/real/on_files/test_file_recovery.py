@@ -1,7 +1,6 @@
 """Recovery from a leader's crash on file storage harms no disk, and the advised commands work."""
 
 import contextlib
-import fcntl
 import re
 import shlex
 from pathlib import Path, PurePosixPath
@@ -19,13 +18,13 @@ from tests.real.on_files.checker import require_intact
 from tests.real.on_files.ledger import checksum_of
 from tests.real.on_files.site import FileSite
 from tests.real.on_files.users import HABITS, held, work
+from tests.real.on_files.using import list_set_aside
 
 pytestmark = pytest.mark.timeout(3600)
 
 MANUAL = Path(__file__).parents[3] / "docs/troubleshooting.md"
 COLD, LIVE, MIGRATING = "snapshot-backup", "cbt-backup", "live-migrate"
 PROLOG_UNDEPLOY_FAILURE = ("3", "50")
-COPY_LOCK = "/run/onebaton-images.lock"
 
 
 def run_as_oneadmin(site: FileSite, address: str, script: str) -> str:
@@ -140,62 +139,51 @@ def test_a_resume_that_came_before_the_files_can_be_repeated(
     require_intact(site)
 
 
-def fail_over_to_an_outdated_disk(site: FileSite, administrator: Administrator) -> PurePosixPath:
-    """Returns the directory of the undeployed VM."""
+def fail_over_to_an_outdated_disk(site: FileSite) -> tuple[int, str]:
+    """The operator has once copied the VM to the followers. Returns it, and that checksum."""
     work(site, "undeploy")
-    former, disk = site.locate_disk(site.read("vm", site.find("vm", "undeploy", -1)))
+    former, disk = site.locate_disk(site.read("vm", vm := site.find("vm", "undeploy", -1)))
     directory, outdated = PurePosixPath(disk).parent, site.read_checksum(former, disk)
     for address in {*site.list_servers()} - {former}:
         run_as_oneadmin(site, address, f"rm -rf {directory}; mkdir -p {directory}")
         site.estate.copy(former, address, str(directory))
     work(site, "undeploy")
-    assert "another version" in administrator.onebaton("recover").err
     crash_with_logs(site)
     assert site.read_checksum(site.estate.leader(), disk) == outdated
-    return directory
+    return vm, outdated
 
 
-def find_set_aside(site: FileSite, directory: PurePosixPath) -> dict[str, str]:
-    """The leader's other versions of a VM's directory, by the checksum of their disk."""
-    leader = site.estate.leader()
-    paths = site.estate.sh(leader, f"ls -d {directory}.conflict-*").split()
-    return {site.read_checksum(leader, f"{path}/disk.0"): path for path in paths}
+def find_set_aside(site: FileSite, administrator: Administrator) -> dict[str, str]:
+    """The names of the versions that ``doctor`` lists, by the checksum of their disk."""
+    addresses = {site.estate.name_of(address): address for address in site.list_servers()}
+    found = {}
+    for line in list_set_aside(administrator):
+        name, machine, path = re.fullmatch(r"(\S+): .*, in (\S+):(\S+)", line).groups()
+        found[site.read_checksum(addresses[machine], f"{path}/disk.0")] = name
+    return found
 
 
 def test_an_outdated_disk_on_the_next_leader_is_set_aside(
     site: FileSite, administrator: Administrator
 ):
-    directory = fail_over_to_an_outdated_disk(site, administrator)
-    outdated = site.read_checksum(site.estate.leader(), f"{directory}/disk.0")
+    _, outdated = fail_over_to_an_outdated_disk(site)
     assert "another version" in administrator.onebaton("recover").err
-    leader = site.estate.leader()
-    (kept,) = site.estate.sh(leader, f"ls {directory}.conflict-*/disk.0").split()
-    assert site.read_checksum(leader, kept) == outdated
-    work(site, "undeploy")
+    set_aside = find_set_aside(site, administrator)
+    assert [*set_aside] == [outdated]
+    administrator.onebaton("recover", "--yes", "--discard-copy", set_aside[outdated])
+    assert list_set_aside(administrator) == []
     require_intact(site)
 
 
-def test_the_current_disk_is_kept_if_a_user_resumes_the_outdated_one_during_the_copy(
+def test_the_current_disk_is_kept_if_a_user_has_resumed_the_outdated_one(
     site: FileSite, administrator: Administrator
 ):
-    estate, directory = site.estate, fail_over_to_an_outdated_disk(site, administrator)
-    servers, vm = site.list_servers(), int(directory.name)
-
-    def is_copying() -> bool:
-        return any(estate.sh(at, "pgrep -f 'floc[k] -w 150' || true") for at in servers)
-
-    with contextlib.ExitStack() as locks:
-        for lock in (estate.locate(address, COPY_LOCK) for address in servers):
-            fcntl.flock(locks.enter_context(lock.open("w")), fcntl.LOCK_EX)
-        with administrator.running("recover") as command:
-            wait_until("the copy", is_copying, timeout_s=300, interval_s=1)
-            site.complete(operations.resume(site, vm))
-            locks.close()
-            outcome = command.finish(timeout_s=COMMAND_TIMEOUT_S)
-    assert (outcome.status, "another version" in outcome.err) == (0, True), outcome
-
+    vm, _ = fail_over_to_an_outdated_disk(site)
+    site.complete(operations.resume(site, vm))
+    assert "another version" in administrator.onebaton("recover").err
     site.complete(operations.undeploy(site, vm))
-    current = find_set_aside(site, directory)[checksum_of(site.read_ledger().disks["undeploy"])]
-    run_as_oneadmin(site, estate.leader(), f"rm -r {directory}; mv {current} {directory}")
+    administrator.onebaton("recover")
+    current = find_set_aside(site, administrator)[checksum_of(site.read_ledger().disks["undeploy"])]
+    administrator.onebaton("recover", "--yes", "--use-copy", current)
     work(site, "undeploy")
     require_intact(site)

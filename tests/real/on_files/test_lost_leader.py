@@ -3,7 +3,6 @@
 Each test starts from the result of the previous one. All data is checked by its contents.
 """
 
-import json
 import re
 
 import pytest
@@ -18,7 +17,7 @@ from tests.real.on_files.checker import require_intact
 from tests.real.on_files.ledger import checksum_of
 from tests.real.on_files.site import SSH_SYSTEM, FileSite
 from tests.real.on_files.users import LOCAL_DATA, ON_THE_LEADER, work
-from tests.real.on_files.using import adopt_as_hosts
+from tests.real.on_files.using import adopt_as_hosts, list_set_aside
 from tests.real.packages import LATEST
 
 pytestmark = pytest.mark.timeout(3600)
@@ -46,11 +45,6 @@ def read_on_leader(site: FileSite) -> dict[str, str]:
         else:
             found[name] = "outdated"
     return found
-
-
-def list_set_aside(administrator: Administrator) -> list[str]:
-    rows = json.loads(administrator.run("doctor", "--json").out)["rows"]
-    return [row["evidence"] for row in rows if row["what"].startswith("a version of")]
 
 
 @pytest.fixture(scope="module")
@@ -152,9 +146,8 @@ def test_rollback_and_abort_keep_them(site: FileSite, administrator: Administrat
     counter = f"VM_QUOTA/VM/{COUNTER}"
     right = site.read("user", user).findtext(counter)
     change = f"REGEXP_REPLACE(body, '<{COUNTER}>.*?</', '<{COUNTER}>99</')"
-    site.call(
-        "system.sql", f"UPDATE user_quotas SET body = {change} WHERE user_oid = {user}", False
-    )
+    update = f"UPDATE user_quotas SET body = {change} WHERE user_oid = {user}"  # noqa: S608
+    site.call("system.sql", update, False)
     assert site.read("user", user).findtext(counter) == "99"
     administrator.onebaton("rollback", "--yes")
     assert site.read("user", user).findtext(counter) == right

@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import json
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -74,6 +75,12 @@ def wait_for_new_leader(estate: Estate, former: str, command: Running) -> str:
         return None
 
     return wait_until("the new leader", find, timeout_s=COMMAND_TIMEOUT_S, interval_s=2)
+
+
+def list_set_aside(administrator: Administrator) -> list[str]:
+    """The versions of disks and images that ``doctor`` lists."""
+    rows = json.loads(administrator.run("doctor", "--json").out)["rows"]
+    return [row["evidence"] for row in rows if row["what"].startswith("a version of")]
 
 
 def adopt_as_hosts(
