@@ -317,7 +317,10 @@ def test_an_image_outside_of_its_datastore_is_refused_until_the_successor_has_it
     with pytest.raises(RefusedError) as refusal:
         files.copy_ahead()
     assert [*refusal.value.losses] == ["image:3"]
+    two.mover.gather_on(two.led_by(two.new))
+    assert "image 3 (data): /srv/abc" in two.mover.failure.details
     two.as_root(two.new, create)
+    two.mover.gather_on(two.led_by(two.old))
     files.copy_ahead()
     two.assert_equal()
 

@@ -20,6 +20,7 @@ OLD, LAST = Entry("12", "old", 0, 50, 45), Entry("12", "last", 0, 205, 190)
 VM, IMAGE = Owner("vm:12", "web", f"{PATH}/12"), Owner("image:3", "data", f"{PATH}/abc")
 UNDEPLOYED = Usage({VM.path: VM}, vms={"12": "web"}, systems=frozenset({PATH}), moves={VM.id: MOVE})
 RUNNING = replace(UNDEPLOYED, owners={}, hosts={"kvm1": frozenset({"12"})})
+FAILED_RESUME = replace(UNDEPLOYED, hosts=RUNNING.hosts)
 SAVED = Usage({IMAGE.path: IMAGE}, moves={IMAGE.id: MOVE})
 
 
@@ -73,6 +74,7 @@ def test_the_last_move_says_which_copy_is_current(written, modified, as_vm, as_i
         (UNDEPLOYED, has(OLD), has(), ["old"], []),
         (UNDEPLOYED, has(LAST), has(OLD), [], []),
         (UNDEPLOYED, has(superseded=[LAST]), has(LAST), [], []),
+        (FAILED_RESUME, has(LAST), has(), [], []),
         (RUNNING, has(), has(LAST), [], []),
         (RUNNING, has(LAST), has(), ["last"], []),
         (RUNNING, has(LAST, is_own=False), has(), [], []),

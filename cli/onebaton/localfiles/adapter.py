@@ -59,25 +59,22 @@ class SshDisks(Streaming):
         script = self._script("localfiles/find_own.sh")
         return frozenset(self._read(host, script, "locating the datastores", paths).splitlines())
 
-    def find_outside(
-        self, source: SshTarget, target: SshTarget, images: Mapping[Owner, str]
-    ) -> dict[Owner, str]:
-        ours = self._resolve(source, [f"{place}\t{image.path}" for image, place in images.items()])
-        theirs = self._resolve(target, [f"\t{real}" for real, _ in ours.values()])
-        lacking = {}
-        for image in (one for one in images if one.path in ours):
-            real, version = ours[image.path]
-            if real not in theirs or theirs[real][1] not in (version, "shared"):
-                lacking[image] = real
-        return lacking
+    def find_outside(self, host: SshTarget, images: Mapping[Owner, str]) -> dict[Owner, str]:
+        lines = [f"{directory}\t{image.path}" for image, directory in images.items()]
+        found = self._ask_about_images(host, "localfiles/outside.sh", lines)
+        return {image: found[image.path] for image in images if image.path in found}
 
-    def _resolve(self, host: SshTarget, lines: Sequence[str]) -> dict[str, tuple[str, str]]:
+    def read_times(self, host: SshTarget, files: Collection[str]) -> dict[str, float]:
+        found = self._ask_about_images(host, "localfiles/times.sh", files)
+        return {file: float(time) for file, time in found.items()}
+
+    def _ask_about_images(
+        self, host: SshTarget, name: str, lines: Collection[str]
+    ) -> dict[str, str]:
         if not lines:
             return {}
-        script = self._script("localfiles/outside.sh")
-        output = self._read(host, script, "locating the images", lines)
-        rows = (row.split("\t") for row in output.splitlines())
-        return parse_or_raise(host.name, lambda: {path: (real, its) for path, real, its in rows})
+        rows = self._read(host, self._script(name), "locating the images", lines).splitlines()
+        return parse_or_raise(host.name, lambda: dict(row.split("\t") for row in rows))
 
     def read_usage(self, host: SshTarget, names: Collection[str] | None = None) -> Usage:
         numbers = [name for name in names or () if name.isascii() and name.isdecimal()]

@@ -89,11 +89,12 @@ class Mover:
             return
         try:
             survey = self.settle(machines)
+            self.require_outside_files(survey.listings, machines.leader, machines.leader)
         except OnebatonError as error:
             self.failure = StepFailedError(
                 f"{machines.leader.name} leads, but may lack disks or images: {error.message}",
                 details=error.details,
-                resolution="Fix the cause, then run `onebaton recover`.",
+                resolution=error.resolution or "Fix the cause, then run `onebaton recover`.",
             )
             return
         self._report(survey, machines)
@@ -233,15 +234,20 @@ class Mover:
         self.disks.hide([c for c in results if found.usage.is_writable(c.path)], is_follower=True)
 
     def require_outside_files(
-        self, source: SshTarget, target: SshTarget, leader: SshTarget
+        self, sources: Collection[SshTarget], target: SshTarget, leader: SshTarget
     ) -> None:
-        """Refuse if the target lacks an image's file that is not in a datastore."""
-        if self.is_clone:
+        """Refuse if the target lacks an image's file that a source has outside of a datastore."""
+        if self.is_clone or not sources:
             return
         images = self.disks.read_usage(leader, names=()).sources
         images = {image: place for image, place in images.items() if not self.accepts(image.id)}
-        if lacking := self.disks.find_outside(source, target, images):
-            raise explain_outside(source, target, lacking)
+        files = self.disks.find_outside(leader, images)
+        theirs = self.disks.read_times(target, files.values())
+        for source in sources:
+            ours = self.disks.read_times(source, files.values())
+            newer = {file for file, time in ours.items() if time > theirs.get(file, -1)}
+            if lacking := {image: file for image, file in files.items() if file in newer}:
+                raise explain_outside(source, target, lacking)
 
     def record_owners(self, host: SshTarget) -> list[Owner]:
         """Record and return what its database places on a front-end's own disk."""

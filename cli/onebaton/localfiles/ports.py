@@ -35,10 +35,11 @@ class Disks(Protocol):
     def find_own(self, host: SshTarget, paths: Collection[str]) -> frozenset[str]:
         """Those of the directories that are on its own disk, or would be created there."""
 
-    def find_outside(
-        self, source: SshTarget, target: SshTarget, images: Mapping[Owner, str]
-    ) -> dict[Owner, str]:
-        """The images whose file is outside of their datastore, and that only the source has."""
+    def find_outside(self, host: SshTarget, images: Mapping[Owner, str]) -> dict[Owner, str]:
+        """The file of each of ``Usage.sources`` that leads out of its datastore."""
+
+    def read_times(self, host: SshTarget, files: Collection[str]) -> dict[str, float]:
+        """The modification time of each that exists; it is infinite on shared storage."""
 
     def read_usage(self, host: SshTarget, names: Collection[str] | None = None) -> Usage:
         """Read its database; with ``names``, only the VMs that have these entries."""

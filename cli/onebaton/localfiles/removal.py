@@ -57,17 +57,14 @@ class RemovalGuard:
         listings = self._list(running, leader)
         if listings:
             self._save_edits([*listings], survivors)
-        logged = []
-        for host in listings:
-            if leader is not None:
-                mover.require_outside_files(host, leader, leader)
-                if mover.copy_logs(host, leader):
-                    logged.append(host)
+        logged = [host for host in listings if leader and mover.copy_logs(host, leader)]
         # The files come last: a hypervisor may still be sending a VM to a former leader.
         listings = self._list([*listings], leader)
         if len(listings) < len(doomed) or any(map(_has_had_files, listings.values())):
             survey = self._save_files(nodes, listings, leader, survivors)
             logged = [host for host in logged if host in survey.listings]
+        if leader is not None:
+            mover.require_outside_files(listings, leader, leader)
         mover.notes.save_set_aside(mover.notes.load_set_aside(except_on=names))
         # If this fails, the platform only keeps more.
         on_each(logged, mover.disks.release)

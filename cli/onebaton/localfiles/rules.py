@@ -139,9 +139,10 @@ class Survey:
                 return True
         if not listing.at(used.directory).is_own or used.entry.version == UNREADABLE:
             return False
-        if usage.is_vm_directory(path) and usage.is_hosted(basename(path)):
-            return usage.is_left_over(used)
-        return usage.is_needed(path) and not usage.is_current(used) and not self._is_newest(used)
+        if usage.is_needed(path):
+            return not usage.is_current(used) and not self._is_newest(used)
+        # The VM has booted from another version, and will overwrite this one when it returns.
+        return usage.is_hosted(used.entry.name) and usage.is_left_over(used)
 
     def _is_newest(self, image: Copy) -> bool:
         """Whether it is an image, and no machine can have a later version of it."""

@@ -1,6 +1,6 @@
 """Lists the files of all machines, between two readings of the leader's database."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from posixpath import dirname
 from secrets import token_hex
@@ -66,7 +66,7 @@ class Surveyor:
             unread={host: why for host, why in answers.items() if isinstance(why, OnebatonError)},
             kept=machines.kept,
             own=self.find_own(leader, usage),
-            changed=_find_changed(before, usage),
+            changed=_find_changed(before, usage, listings.values()),
         )
 
     def find_own(self, host: SshTarget, usage: Usage) -> frozenset[str]:
@@ -98,10 +98,11 @@ def without_mounted(listing: Listing, other: Listing, token: str) -> Listing:
     return replace(listing, directories=own)
 
 
-def _find_changed(before: Usage, after: Usage) -> frozenset[str]:
+def _find_changed(before: Usage, after: Usage, listings: Iterable[Listing]) -> frozenset[str]:
+    listed = (copy.path for listing in listings for copy in listing.list_copies())
     return frozenset(
         path
-        for path in {*before.owners, *before.moving, *after.owners}
+        for path in {*before.owners, *listed, *after.owners}
         if before.is_needed(path) != after.is_needed(path)
         or before.find_move(path) != after.find_move(path)
         or before.work.includes(path)

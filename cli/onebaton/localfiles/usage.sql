@@ -16,11 +16,11 @@ SELECT 'vm', oid, name, EXTRACTVALUE(body, '/VM/HISTORY_RECORDS/HISTORY/DS_ID'),
   EXTRACTVALUE(body, '/VM/HISTORY_RECORDS/HISTORY/TM_MAD') FROM vm_pool
   WHERE CHOSEN AND (state IN (4, 9) OR (state = 3 AND lcm_state IN (49, 50)) OR (state IN (1, 2)
     AND EXTRACTVALUE(body, '/VM/HISTORY_RECORDS/HISTORY/ACTION') IN ('5', '6', '9')));
--- PROLOG_RESUME and PROLOG_UNDEPLOY; EPILOG_STOP, EPILOG_UNDEPLOY and their failures. Also a VM on a
+-- LCM_INIT, PROLOG_RESUME and PROLOG_UNDEPLOY; EPILOG_STOP, EPILOG_UNDEPLOY and their failures. Also a VM on a
 -- front-end whose disk is being resized or saved, or that is being terminated.
 SELECT 'moving', oid, name, EXTRACTVALUE(body, '/VM/HISTORY_RECORDS/HISTORY/DS_ID'),
   EXTRACTVALUE(body, '/VM/HISTORY_RECORDS/HISTORY/TM_MAD') FROM vm_pool
-  WHERE CHOSEN AND state = 3 AND (lcm_state IN (9, 31, 10, 30, 41, 42, 64, 67, 68)
+  WHERE CHOSEN AND state = 3 AND (lcm_state IN (0, 9, 31, 10, 30, 41, 42, 64, 67, 68)
     OR (lcm_state IN (11, 40) AND body NOT LIKE '%<EETIME>0<%'));
 -- EPILOG_STOP and EPILOG_UNDEPLOY.
 SELECT 'arriving', oid FROM vm_pool WHERE CHOSEN AND state = 3 AND lcm_state IN (10, 30);

@@ -114,7 +114,10 @@ class FakeDisks:
     def find_own(self, _host, paths):
         return frozenset(paths)
 
-    def find_outside(self, _source, _target, _images):
+    def find_outside(self, _host, _images):
+        return {}
+
+    def read_times(self, _host, _files):
         return {}
 
     def read_usage(self, host, names=None):  # noqa: ARG002 - there are few VMs

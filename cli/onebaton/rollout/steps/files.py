@@ -59,7 +59,7 @@ class FileHandOver:
         """While the zone serves. What drivers are writing is left for a later round."""
         self.mover.prepare_boots([self.successor])
         with self.unfenced():
-            self.mover.require_outside_files(self.leader, self.successor, self.leader)
+            self.mover.require_outside_files([self.leader], self.successor, self.leader)
             for _ in range(ATTEMPTS):
                 if not self._send():
                     break
