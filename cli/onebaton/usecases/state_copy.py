@@ -30,7 +30,7 @@ _NOTES = (
     *(_CUTOVER, "definitions.json", "rollout.json", "stages.json", "replace.json"),
     *("switchover.json", "restore.json", "cloud.json", "hypervisors.json", "names.json"),
     *("kept-drivers.json", "recovery.json", "local-files.json", "backup.json"),
-    "outdated-disks.json",
+    "set-aside.json",
 )
 _DIRECTORIES = (OVERLAYS, catalogue.CHANNELS, catalogue.REVOKED)
 #: A copy adds to these.
