@@ -7,6 +7,7 @@ import re
 
 import pytest
 from tests.e2e.conftest import wait_whole
+from tests.e2e.containers import run_script
 from tests.e2e.podman_hosts import switch_off, switch_on
 from tests.e2e.running import wait_until
 from tests.real.administrator import FAILED, REFUSED, Administrator
@@ -27,6 +28,7 @@ ARCHIVE, DETACHED = "archive", "detached-data"
 PROLOG_UNDEPLOY_FAILURE = ("3", "50")
 #: An argument of ``one.vm.recover``.
 RETRY = 2
+LIST_VMS = f"ls /var/lib/one/datastores/{SSH_SYSTEM} || true"
 COUNTER = "RUNNING_VMS_USED"
 
 
@@ -74,8 +76,12 @@ def test_cut_over(site: FileSite, administrator: Administrator):
 
 
 def test_users_write_before_and_after_a_switchover(site: FileSite, administrator: Administrator):
+    """The old leader, which has the disks from before the cut, is not the successor's host."""
+    estate, leader = site.estate, site.estate.name_of(site.estate.leader())
+    followers = {node: host for node, host in find_hosts(estate).items() if node != leader}
+    successor = next(node for node, host in followers.items() if not run_script(host, LIST_VMS))
     work(site, *ON_THE_LEADER)
-    administrator.onebaton("switchover", f"{site.estate.name}-a2")
+    administrator.onebaton("switchover", successor)
     work(site, *ON_THE_LEADER)
     assert {*read_on_leader(site).values()} == {"current"}
 
@@ -127,7 +133,7 @@ def test_the_host_returns_with_the_last_contents(
     switch_on(f"onebaton-{estate.name}", lost[1])
     wait_whole(estate, "a", timeout_s=TIMEOUT_S)
     # Its copy of the archive is outdated by now.
-    assert estate.sh(estate.addresses("a")[1], f"ls /var/lib/one/datastores/{SSH_SYSTEM}") == ""
+    assert run_script(lost[0], LIST_VMS) == ""
     administrator.onebaton("recover")
     assert {*read_on_leader(site).values()} == {"current"}
     site.call("vm.recover", vm := site.find("vm", "undeploy", -1), RETRY)
