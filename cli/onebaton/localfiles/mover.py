@@ -191,7 +191,7 @@ class Mover:
         if lost:
             self.warn(f"{machines.leader.name} lacks the files of {name_some(lost, NAMED)}")
         for host, error in survey.unread.items():
-            if survey.own or host not in machines.down:
+            if not undecided and (survey.own or host not in machines.down):
                 self.warn(
                     f"the files on {host.name} were not checked ({error.message}): run `onebaton "
                     "recover` when it answers again"

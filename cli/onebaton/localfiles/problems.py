@@ -43,8 +43,9 @@ def list_findings(survey: Survey, set_aside: Sequence[SetAside]) -> Iterator[Fin
 def explain_missing(survey: Survey, leader: SshTarget, owners: Sequence[Owner]) -> StepFailedError:
     unread = " or ".join(sorted(host.name for host in survey.unread))
     details = [f"{host.name} was not read: {why.message}" for host, why in survey.unread.items()]
-    others = [copy for owner in owners[:NAMED] for copy in survey.unused.get(owner.path, ())]
-    details += [f"not current: {survey.describe(copy)}" for copy in others]
+    copies = (copy for owner in owners[:NAMED] for copy in survey.unused.get(owner.path, ()))
+    others = {version.id: version for version in map(survey.describe, copies)}
+    details += [f"not known to be current: {version}" for version in others.values()]
     losses = [owner.id for owner in owners]
     remedies = [f"Start or repair {unread}, then run `onebaton recover`."] if unread else []
     if others:
