@@ -248,7 +248,7 @@ class Sequence:
             self._choose_older(disk, losses)
 
     def _choose_older(self, disk: str, losses: Collection[str]) -> None:
-        machines = (self.cluster.machines[server] for server in self._servers)
+        machines = (one for name, one in self.cluster.machines.items() if name in self._servers)
         older = [text for m in machines for (_, name), text in m.hidden.items() if name == disk]
         if not older:
             self.users.delete(disk)
@@ -263,6 +263,9 @@ class Sequence:
     # The commands
 
     def _list_possible(self) -> list[Callable[[], None]]:
+        # That of a `park` or `replace` whose leader was lost; a rollout would ask for it.
+        if self.cluster.store.read("switchover.json") is not None:
+            return [self._switch_over]
         record, nodes = self.cluster.cutover_note.load(), self._nodes
         if record is not None and record.state is CutoverState.SERVED:
             upgrades = [self._roll_back, self._roll_back, self._finalize]

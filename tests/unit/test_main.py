@@ -355,9 +355,10 @@ def test_the_command_to_go_on_with_takes_what_was_said():
         ("continue", f" --cut plain {losses} --until joined"),
         ("rehearse", f" {losses}"),
         ("replace n2", f" {losses}"),
+        ("park n2", f" {losses}"),
         # A command that does not know the options is not given them.
         ("bake", ""),
-        ("park n2", ""),
+        ("fsck", ""),
     ):
         assert given.command_line(command) == f"onebaton {command} --config x.yaml{words}"
     by_plan = replace(given, plan=Path("p.json"), version="7.0.2", clone="try", state="s")

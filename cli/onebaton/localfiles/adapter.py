@@ -61,19 +61,19 @@ class SshDisks(Streaming):
 
     def find_outside(self, host: SshTarget, images: Mapping[Owner, str]) -> dict[Owner, str]:
         lines = [f"{directory}\t{image.path}" for image, directory in images.items()]
-        found = self._ask_about_images(host, "localfiles/outside.sh", lines)
+        found = self._ask_about_images(host, self._script("localfiles/outside.sh"), lines)
         return {image: found[image.path] for image in images if image.path in found}
 
     def read_times(self, host: SshTarget, files: Collection[str]) -> dict[str, float]:
-        found = self._ask_about_images(host, "localfiles/times.sh", files)
+        found = self._ask_about_images(host, self._script("localfiles/times.sh"), files)
         return {file: float(time) for file, time in found.items()}
 
     def _ask_about_images(
-        self, host: SshTarget, name: str, lines: Collection[str]
+        self, host: SshTarget, script: str, lines: Collection[str]
     ) -> dict[str, str]:
         if not lines:
             return {}
-        rows = self._read(host, self._script(name), "locating the images", lines).splitlines()
+        rows = self._read(host, script, "locating the images", lines).splitlines()
         return parse_or_raise(host.name, lambda: dict(row.split("\t") for row in rows))
 
     def read_usage(self, host: SshTarget, names: Collection[str] | None = None) -> Usage:

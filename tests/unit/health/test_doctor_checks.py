@@ -57,6 +57,7 @@ class Patient(SeenZone):
     survey: CloudSurvey | Unknown = ONE_HOST
     host_findings: tuple[Finding, ...] | None = ()
     stranded: tuple[str, ...] | Unknown = ()
+    files: tuple[Finding, ...] | Unknown = ()
     rollback_obstacles: tuple[Finding, ...] | None = None
     certificate_days: float = 30.0
 
@@ -86,6 +87,7 @@ class Patient(SeenZone):
             checkup,
             survey=self.survey,
             stranded=self.stranded,
+            files=self.files,
             rollback_obstacles=self.rollback_obstacles,
             certificates={"z-a1": [served]},
         )
@@ -298,6 +300,10 @@ def busy(p: Patient) -> None:
     )
 
 
+def unlisted_files(p: Patient) -> None:
+    p.files = Unknown("listing the datastores timed out")
+
+
 def stranded(p: Patient) -> None:
     p.stranded = ("VM 3 (web) PROLOG",)
 
@@ -430,6 +436,7 @@ CASES = [
     ("transients", busy, W, "VM 0 (vm0) PROLOG"),
     ("transients", busy, W, "and 2 more"),
     ("rollback", with_vtpm, W, "VM 3 has a vTPM"),
+    ("copies", unlisted_files, U, "timed out"),
     ("stranded", stranded, W, "VM 3 (web) PROLOG"),
     ("stranded", no_log, U, "z-a1 does not answer"),
     ("transients", too_many, U, "only 5000 were checked"),
