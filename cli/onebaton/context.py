@@ -542,9 +542,12 @@ class Context(contextlib.ExitStack):
     @cached_property
     def mover(self) -> Mover:
         is_clone = self.config.clone is not None
-        return Mover(
-            self.disks, self.reporter, FileNotes(self.store), is_clone, self.accepted.items
-        )
+        notes, accepted = FileNotes(self.store), self.accepted.items
+        return Mover(self.disks, self.reporter, notes, is_clone, accepted, self._require_lock)
+
+    def _require_lock(self) -> None:
+        if self.zone_lock is not None:
+            self.zone_lock.require()
 
     @cached_property
     def removal(self) -> RemovalGuard:
@@ -566,8 +569,7 @@ class Context(contextlib.ExitStack):
         if not self.removal.gives_up_all and self.config.clone is None:
             self.courier.clear_for_removal(nodes)
         self.removal.clear(nodes)
-        if self.zone_lock is not None:
-            self.zone_lock.require()
+        self._require_lock()
         for check in self.removal_checks:
             check()
         if self.zone_lock is not None:

@@ -12,7 +12,7 @@ from tests.fakes.simulated.tool import Tool, running_zone
 from tests.simulation.disk_users import name_version
 from tests.simulation.playing_sequences import FAULTS, Sequence, play_sequence
 
-from onebaton.errors import DeadlineError, RefusedError
+from onebaton.errors import DeadlineError, LockedError, RefusedError
 from onebaton.localfiles.removal import RemovalGuard
 from onebaton.localfiles.usage import Usage
 from onebaton.model.facts import ConfigChange
@@ -166,6 +166,17 @@ def test_a_node_whose_listing_times_out_keeps_its_edits(zone):
         platform.apply([node.spec for node in platform.nodes()], recreate=["z-a1"])
     assert [*refusal.value.losses] == ["files:z-a1"]
     assert zone.cluster.machines["z-a1"] is machine
+
+
+def test_a_run_that_loses_its_lock_during_a_copy_puts_nothing_in_use(zone):
+    def require_lock():
+        if zone.cluster.machines["z-a2"].hidden:
+            raise LockedError("another run has taken the lock")
+
+    undeploy(zone.cluster, "z-a1")
+    with pytest.raises(LockedError):
+        Tool(zone.cluster, desired(3), require_lock=require_lock).recover()
+    assert read_disks(zone.cluster) == {}
 
 
 def test_a_copy_that_does_not_converge_leaves_the_leader_alone(zone):

@@ -28,6 +28,7 @@ class Choices:
         described = survey.describe(copy)
         self.confirm(f"put in use, without any later writes: {described}")
         bring(mover.disks, [copy], survey.listings[leader])
+        mover.require_lock()
         # The answer and the copy may have taken long, and a user may resume the VM at any time.
         survey, copy = self._find_usable(name)
         if used := survey.in_use.get(copy.path):
@@ -70,6 +71,7 @@ class Choices:
             fate = "to delete" if one.machine in read else "to forget, as its machine is not read"
             mover.reporter.note(f"{fate}: {one}")
         self.confirm(f"give up {plural(len(named), 'version')} for good")
+        mover.require_lock()
         hidden = [copy for copy in copies if copy.entry.is_hidden]
         hidden += mover.disks.hide([copy for copy in copies if not copy.entry.is_hidden])
         removed = mover.disks.remove(hidden)

@@ -1,13 +1,13 @@
 """Keeps the files on the front-ends' own disks where OpenNebula needs them: on the leader."""
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from posixpath import dirname
 
 from onebaton.concurrency.parallel import on_each
 from onebaton.config.inventory import is_accepted
-from onebaton.errors import OnebatonError, RefusedError, StepFailedError
+from onebaton.errors import LockedError, OnebatonError, RefusedError, StepFailedError
 from onebaton.localfiles.model import NAMED, Copy, Owner, SetAside, stem_of
 from onebaton.localfiles.notes import FileNotes
 from onebaton.localfiles.ports import Disks
@@ -31,6 +31,7 @@ class Mover:
 
     :param is_clone: the database describes the files of another zone.
     :param accepted: the VMs, images, paths and machines whose files the operator gives up.
+    :param require_lock: raises an error if another run has taken over, as it may in a long copy.
     :ivar warnings: for the run's report.
     :ivar postponements: how often a leader change of this run has waited for further files.
     :ivar failure: the leader lacks files, or may lack them; the run must not succeed.
@@ -42,6 +43,7 @@ class Mover:
     notes: FileNotes
     is_clone: bool = False
     accepted: Collection[str] = ()
+    require_lock: Callable[[], None] = lambda: None
     warnings: list[str] = field(default_factory=list)
     postponements: int = 0
     failure: StepFailedError | None = None
@@ -90,6 +92,8 @@ class Mover:
         try:
             survey = self.settle(machines)
             self.require_outside_files(survey.listings, machines.leader, machines.leader)
+        except LockedError:
+            raise
         except OnebatonError as error:
             self.failure = StepFailedError(
                 f"{machines.leader.name} leads, but may lack disks or images: {error.message}",
@@ -135,7 +139,7 @@ class Mover:
         for (host, may_fail), batch in batches.items():
             paths = [copy.path for copy in batch]
             try:
-                used = self.disks.put_in_use(bring(self.disks, batch, survey.listings[leader]))
+                arrived = bring(self.disks, batch, survey.listings[leader])
             except OnebatonError as error:
                 if may_fail:
                     given_up.update(paths)
@@ -147,6 +151,8 @@ class Mover:
                     resolution=f"{error.resolution} To go on without them: {offer_losses(losses)}",
                     losses=losses,
                 ) from error
+            self.require_lock()
+            used = self.disks.put_in_use(arrived)
             if names := describe_paths(usage, (copy.path for copy in used)):
                 how = "put in use on" if host == leader else f"copied from {host.name} to"
                 self.note_change(f"{how} {leader.name}: {names}")
