@@ -13,9 +13,10 @@ from tests.fakes.store import MemoryStore
 from tests.integration.frontend_lab import found_zone, front_ends
 from tests.integration.test_inventory import KEEP_CONFIGURATION, with_fates
 
+from onebaton import shell
 from onebaton.config.inventory import InventoryConfig
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.localfiles.adapter import BOOT_SCRIPT, SshDisks
+from onebaton.localfiles.adapter import HIDING_SCRIPT, SshDisks
 from onebaton.localfiles.choices import Choices
 from onebaton.localfiles.model import Entry
 from onebaton.localfiles.mover import Mover
@@ -213,15 +214,27 @@ def test_what_the_previous_release_has_hidden_or_renamed_is_listed_and_can_be_ch
     ]
 
 
-def test_a_node_that_boots_hides_its_files_only_if_another_server_leads(two):
+def test_a_node_hides_its_files_only_after_an_unplanned_failover(two):
+    def is_hidden_while_led_by(host, port=22):
+        leader = f"s/^vips=.*/vips={host.address}/; s/^port=.*/port={port}/"
+        two.as_root(
+            two.new, f"sed '{leader}' {HIDING_SCRIPT} > /tmp/hide; bash -euo pipefail /tmp/hide"
+        )
+        return two.run(two.new, CONTENTS) == ""
+
     two.hand_over(two.old, two.new)
-    two.disks.hide_at_boot(two.new)
-    boot = f"bash -euo pipefail {BOOT_SCRIPT}"
-    two.as_root(two.new, boot)
-    two.assert_equal()
-    answering = f"s/^vips=.*/vips={two.old.address}/; s/^port=.*/port=22/"
-    two.as_root(two.new, f"sed -i '{answering}' {BOOT_SCRIPT}; {boot}")
-    assert two.run(two.new, CONTENTS) == ""
+    two.disks.hide_after_failover(two.new)
+    service = two.lab.frontends.service
+    assert not is_hidden_while_led_by(two.new)
+    # A planned change.
+    service.stop(two.new, mask=True, timeout_s=60)
+    assert not is_hidden_while_led_by(two.old)
+    two.as_root(two.new, shell.script("node/service/unit.sh") + "\nunmask_unit")
+    assert not is_hidden_while_led_by(two.old)
+    # A failure, after which at first nobody leads.
+    assert not is_hidden_while_led_by(two.new)
+    assert not is_hidden_while_led_by(two.old, port=1)
+    assert is_hidden_while_led_by(two.old)
     two.mover.gather_on(two.led_by(two.new, down=frozenset({two.old})))
     two.assert_equal()
 

@@ -106,14 +106,8 @@ class Sequence:
 
     # One command, with its fault and the operator's answer
 
-    def _run(
-        self,
-        name: str,
-        command: Command,
-        until: str | None = None,
-        faults: Collection[str] = FAULTS,
-    ) -> None:
-        error = self._attempt(name, command, until, fault=self.random.choice([*faults]))
+    def _run(self, name: str, command: Command, until: str | None = None) -> None:
+        error = self._attempt(name, command, until, fault=self.random.choice(FAULTS))
         if error and not self._fault:
             raise error
         if was_lost := bool(self._lost):
@@ -339,8 +333,7 @@ class Sequence:
         cluster.clock.sleep(20.0)
         cluster.guarded = True
         self._let_users_work()
-        # A server that has crashed without a reboot hides nothing until a command has run.
-        self._run("recover", Tool.recover, faults=[one for one in FAULTS if one != "lost leader"])
+        self._run("recover", Tool.recover)
 
     def _lose_leader(self) -> None:
         self._let_fall("lost leader")

@@ -22,7 +22,7 @@ LOGS = "/var/log/one"
 #: The podman module's ``remove-node.sh`` looks for it.
 RELEASED = "/var/lib/one/.onebaton-released"
 #: The image's ``onebaton-hide-disks.service`` runs it.
-BOOT_SCRIPT = "/var/lib/onebaton/hide-disks"
+HIDING_SCRIPT = "/var/lib/onebaton/hide-disks"
 
 
 @dataclass(frozen=True)
@@ -138,10 +138,11 @@ class SshDisks(Streaming):
         lines = (f"{until}\t{version}\t{name}" for (name, version), until in versions.items())
         self._change(host, path, "supersede", _join(lines))
 
-    def hide_at_boot(self, host: SshTarget) -> None:
-        script = self._script("localfiles/hide_at_boot.sh", also="", places="")
-        install = f"cat > {BOOT_SCRIPT}.new; sync {BOOT_SCRIPT}.new; mv {BOOT_SCRIPT}{{.new,}}"
-        self._run(host, install, "installing the check of its disks at boot", stdin=script)
+    def hide_after_failover(self, host: SshTarget) -> None:
+        script = self._script("localfiles/hide_after_failover.sh", also="", places="")
+        new = f"{HIDING_SCRIPT}.new"
+        install = f"cat > {new}; sync {new}; mv {new} {HIDING_SCRIPT}"
+        self._run(host, install, "installing the script that hides its disks", stdin=script)
 
     def copy_logs(self, source: SshTarget, target: SshTarget) -> None:
         listing = self._script("localfiles/list_logs.sh")

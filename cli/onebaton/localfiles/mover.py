@@ -109,7 +109,7 @@ class Mover:
         for _ in range(MAX_ROUNDS):
             survey = self.survey(machines)
             self._record(survey)
-            self.prepare_boots(survey.listings)
+            self.prepare_failovers(survey.listings)
             pending = survey.list_outdated()
             self.disks.hide(pending)
             pending += self.disks.hide(survey.list_misleading(), is_follower=True)
@@ -123,14 +123,14 @@ class Mover:
         names = describe_paths(survey.usage, (copy.path for copy in pending))
         raise make_unsettled_error(pending[0].host, names)
 
-    def prepare_boots(self, hosts: Iterable[SshTarget]) -> None:
-        """Have these nodes hide their files if they boot after a failover."""
+    def prepare_failovers(self, hosts: Iterable[SshTarget]) -> None:
+        """Have these nodes hide their files by themselves after an unplanned failover."""
         nodes = [host for host in hosts if host.identity and host not in self._prepared]
         self._prepared.update(nodes)
         # A node with a full disk has to be replaceable.
-        for host, error in on_each(nodes, self.disks.hide_at_boot).items():
+        for host, error in on_each(nodes, self.disks.hide_after_failover).items():
             if error is not None:
-                self.warn(f"if {host.name} restarts, run `onebaton recover`: {error.message}")
+                self.warn(f"{host.name} will not hide its disks after a failover: {error.message}")
 
     def _fetch(self, survey: Survey, leader: SshTarget, copies: Sequence[Copy]) -> set[str]:
         """Put these in use on the leader; returns the paths that failed, and may be given up."""

@@ -67,8 +67,8 @@ class Disks(Protocol):
 
     def add_superseded(self, host: SshTarget, path: str, versions: Superseded) -> None: ...
 
-    def hide_at_boot(self, host: SshTarget) -> None:
-        """Have a node hide its entries whenever it boots while another server leads."""
+    def hide_after_failover(self, host: SshTarget) -> None:
+        """Have a node hide its entries when another server has taken over without onebaton."""
 
     def copy_logs(self, source: SshTarget, target: SshTarget) -> None:
         """Add the lines of the VMs' logs that the target lacks."""

@@ -247,6 +247,7 @@ class SimulatedCluster:
         self.raft.tick(now)
         self.keeper.tick(now)
         self.drivers.tick(now)
+        self.disks.tick()
         self.cloud.tick(now)
         if self.other_zone is not None:
             self.other_zone.tick(now)

@@ -74,12 +74,23 @@ class FakeDisks:
         self.taken.add(name)
         return images.pop(name) if name.isdecimal() else images[name]
 
+    # The nodes' unit onebaton-hide-disks
+
     def boot(self, name: str) -> None:
-        machine = self.cluster.machines[name]
-        if machine.hides_at_boot and self.cluster.reached_by_clients() is not None:
-            for entry in self._list(machine, None).entries.values():
-                del machine.images[entry.name]
-                self._store_hidden(machine, entry)
+        self.cluster.machines[name].may_have_led = True
+        self.tick()
+
+    def tick(self) -> None:
+        for machine in self.cluster.machines.values():
+            if not machine.hides_after_failover:
+                continue
+            if machine.masked or machine.holds_vip:
+                machine.may_have_led = not machine.masked
+            elif machine.may_have_led and machine.reachable and self.cluster.reached_by_clients():
+                machine.may_have_led = False
+                for entry in self._list(machine, None).entries.values():
+                    del machine.images[entry.name]
+                    self._store_hidden(machine, entry)
 
     # The port
 
@@ -202,8 +213,8 @@ class FakeDisks:
         with self.cluster.change(f"add_superseded {host.name}"):
             self._machine(host).superseded |= versions
 
-    def hide_at_boot(self, host):
-        self._machine(host).hides_at_boot = True
+    def hide_after_failover(self, host):
+        self._machine(host).hides_after_failover = True
 
     def copy_logs(self, source, target):
         """Simulated VMs have no logs."""

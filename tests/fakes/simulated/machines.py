@@ -197,7 +197,8 @@ class FakeMachine:
     written: dict[tuple[str, str], int] = field(default_factory=dict)
     used: dict[tuple[str, str], int] = field(default_factory=dict)
     superseded: dict[tuple[str, str], int] = field(default_factory=dict)
-    hides_at_boot: bool = False
+    hides_after_failover: bool = False
+    may_have_led: bool = False
     edits: tuple[ConfigChange, ...] = ()
     saved: frozenset[ConfigChange] = frozenset()
     passed_on: frozenset[ConfigChange] = frozenset()

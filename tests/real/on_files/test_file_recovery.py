@@ -18,7 +18,7 @@ from tests.real.on_files.checker import require_intact
 from tests.real.on_files.ledger import checksum_of
 from tests.real.on_files.site import FileSite
 from tests.real.on_files.users import HABITS, held, work
-from tests.real.on_files.using import list_set_aside
+from tests.real.on_files.using import list_set_aside, spread_logs
 
 pytestmark = pytest.mark.timeout(3600)
 
@@ -65,13 +65,9 @@ def reset_chain(site: FileSite, vm: int) -> operations.Request:
 
 
 def crash_with_logs(site: FileSite) -> None:
-    estate, former = site.estate, site.estate.leader()
-    # The checker reads the logs of VMs, which follow only a planned leader change.
-    logs = estate.sh(former, "ls /var/log/one/[0-9]*.log").split()
-    for address in {*site.list_servers()} - {former}:
-        estate.copy(former, address, *logs)
-    crash_leader(estate)
-    wait_whole(estate, HAND_BUILT, timeout_s=300)
+    spread_logs(site)
+    crash_leader(site.estate)
+    wait_whole(site.estate, HAND_BUILT, timeout_s=300)
 
 
 def test_the_remedies_end_backups_and_a_migration(site: FileSite, administrator: Administrator):

@@ -12,13 +12,13 @@ from tests.e2e.podman_hosts import switch_off, switch_on
 from tests.e2e.running import wait_until
 from tests.real.administrator import FAILED, REFUSED, Administrator
 from tests.real.estate import find_hosts
-from tests.real.failover import TIMEOUT_S, wait_for_other_leader, wait_for_virtual_ip
+from tests.real.failover import TIMEOUT_S, crash_leader, wait_for_other_leader, wait_for_virtual_ip
 from tests.real.in_use import operations
 from tests.real.on_files.checker import require_intact
 from tests.real.on_files.ledger import checksum_of
 from tests.real.on_files.site import SSH_SYSTEM, FileSite
 from tests.real.on_files.users import LOCAL_DATA, ON_THE_LEADER, work
-from tests.real.on_files.using import adopt_as_hosts, list_set_aside
+from tests.real.on_files.using import adopt_as_hosts, list_set_aside, spread_logs
 from tests.real.packages import LATEST
 
 pytestmark = pytest.mark.timeout(3600)
@@ -54,10 +54,7 @@ def lost(site: FileSite) -> tuple[str, str]:
     """The leader's name and host, which is switched off."""
     estate, leader = site.estate, site.estate.leader()
     host = find_hosts(estate)[name := estate.name_of(leader)]
-    # The checker reads the logs of VMs, which follow only a planned leader change.
-    logs = estate.sh(leader, "ls /var/log/one/[0-9]*.log").split()
-    for address in {*site.list_servers()} - {leader}:
-        estate.copy(leader, address, *logs)
+    spread_logs(site)
     switch_off(host)
     wait_for_other_leader(estate, leader)
     wait_for_virtual_ip(estate)
@@ -144,6 +141,24 @@ def test_the_host_returns_with_the_last_contents(
 
 def judge_running(vm) -> str:
     return operations.COMPLETED if operations.state_of(vm) == operations.RUNNING else ""
+
+
+def test_a_node_whose_oned_has_crashed_hides_its_disks_by_itself(
+    site: FileSite, administrator: Administrator
+):
+    estate, former = site.estate, site.estate.leader()
+    spread_logs(site)
+    assert estate.sh(former, LIST_VMS)
+    crash_leader(estate)
+    wait_whole(estate, "a", timeout_s=TIMEOUT_S)
+    wait_until(
+        "the disks to be hidden",
+        lambda: not estate.sh(former, LIST_VMS),
+        timeout_s=TIMEOUT_S,
+        interval_s=2,
+    )
+    administrator.onebaton("recover")
+    assert {*read_on_leader(site).values()} == {"current"}
 
 
 def test_rollback_and_abort_keep_them(site: FileSite, administrator: Administrator):

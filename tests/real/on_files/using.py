@@ -77,6 +77,14 @@ def wait_for_new_leader(estate: Estate, former: str, command: Running) -> str:
     return wait_until("the new leader", find, timeout_s=COMMAND_TIMEOUT_S, interval_s=2)
 
 
+def spread_logs(site: FileSite) -> None:
+    """Copy the logs of VMs to the followers. The checker reads them, and a crash moves none."""
+    estate, leader = site.estate, site.estate.leader()
+    logs = estate.sh(leader, "ls /var/log/one/[0-9]*.log").split()
+    for address in {*site.list_servers()} - {leader}:
+        estate.copy(leader, address, *logs)
+
+
 def list_set_aside(administrator: Administrator) -> list[str]:
     """The versions of disks and images that ``doctor`` lists."""
     rows = json.loads(administrator.run("doctor", "--json").out)["rows"]

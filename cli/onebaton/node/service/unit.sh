@@ -52,6 +52,8 @@ unmask_unit() {
     rmdir --ignore-fail-on-non-empty "${retirement%/*}"
     systemctl daemon-reload
   fi
+  # A masked node has not lost the lead by a failure (localfiles/hide_after_failover.sh).
+  [ ! -L "$own" ] || rm -f /run/onebaton-may-have-led
   systemctl unmask --quiet "$@" "$unit"
 }
 

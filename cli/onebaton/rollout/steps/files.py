@@ -57,7 +57,7 @@ class FileHandOver:
 
     def copy_ahead(self) -> None:
         """While the zone serves. What drivers are writing is left for a later round."""
-        self.mover.prepare_boots([self.successor])
+        self.mover.prepare_failovers([self.successor])
         with self.unfenced():
             self.mover.require_outside_files([self.leader], self.successor, self.leader)
             for _ in range(ATTEMPTS):
