@@ -95,6 +95,8 @@ def test_no_outdated_copy_is_used_while_the_last_one_is_out_of_reach(zone, behin
     assert zone.run("recover") == 0, zone.err
     assert read_disks(zone.cluster) == {"z-a2": {behind: "last"}}
     assert "nothing to do" not in zone.out
+    # The refused replacement does not count as unfinished.
+    assert zone.run("switchover") == 0, zone.err
 
 
 def test_an_older_copy_is_used_by_name_and_the_last_one_is_kept(zone, behind):

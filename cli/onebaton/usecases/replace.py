@@ -1,6 +1,7 @@
 """``replace``: a new machine from the same image takes the place of a failed one."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
 
@@ -14,8 +15,8 @@ from onebaton.rollout.plan import Plan
 from onebaton.rollout.repair import begin_replacement, find_member, plan_replace, size_of
 from onebaton.rollout.steps.provision import Destroy
 from onebaton.rollout.steps.retire import Discard, Fence
-from onebaton.rollout.steps.step import REPLAN_REMEDY
-from onebaton.usecases.change import begin_change
+from onebaton.rollout.steps.step import REPLAN_REMEDY, Step
+from onebaton.usecases.change import Change, begin_change
 from onebaton.usecases.observation import observe
 from onebaton.usecases.target import Target, find_present_image
 from onebaton.views import ReportView
@@ -35,9 +36,10 @@ def replace_node(context: Context, node: str) -> ReportView:
             raise RefusedError("a rollout has begun meanwhile", resolution=REPLAN_REMEDY)
         replacement = _choose_machine(context, desired, world, node)
         decide = partial(_plan, context, desired, replacement)
-        if decide(world).steps:
-            context.notes.replacement.save(replacement)
-            change.take_steps(decide, observer=partial(observe, with_rate=True), probed="servers")
+        if steps := decide(world).steps:
+            with _recording(change, replacement, first_step=steps[0]):
+                observer = partial(observe, with_rate=True)
+                change.take_steps(decide, observer=observer, probed="servers")
         else:
             change.recover(world)
         context.notes.replacement.forget()
@@ -46,6 +48,24 @@ def replace_node(context: Context, node: str) -> ReportView:
             notes=change.introduce_nodes(),
             nothing=(f"to replace the new machine too, run `{change.resume_command}` again",),
         )
+
+
+@contextmanager
+def _recording(change: Change, replacement: Replacement, first_step: Step) -> Iterator[None]:
+    """Record the replacement as unfinished, unless its very first step is refused.
+
+    The operator can then repair the machine instead, as the refusal for its disks advises.
+    """
+    note = change.context.notes.replacement
+    is_resumed = note.load() == replacement
+    note.save(replacement)
+    try:
+        yield
+    except RefusedError:
+        done = {row.step_id for row in change.recorder.steps if row.outcome == "done"}
+        if not is_resumed and first_step.id not in done:
+            note.forget()
+        raise
 
 
 def _choose_removal(
