@@ -104,6 +104,16 @@ def test_production_does_not_notice_and_nothing_is_left():
     assert len(there.cluster.acknowledged) > 50
 
 
+def test_the_estimate_includes_the_search_for_changed_files():
+    plain, there = stage().rehearse(), stage()
+    cluster = there.cluster
+    cluster.disks.bring_back(cluster.leader.machine, "12", "data")
+    cluster.disks.before_call = lambda *_: cluster.clock.sleep(7.0)
+    view = there.rehearse()
+    assert view.forecast_s == pytest.approx(plain.forecast_s + 7.0)
+    assert view.forecast_ahead_s == pytest.approx(plain.forecast_ahead_s + 7.0)
+
+
 def test_lost_rows_are_refused_with_their_counts():
     there = stage(FakeMigrator(NEXT_SCHEMA, empties=("user_pool",)))
     view = there.rehearse()

@@ -39,7 +39,14 @@ from onebaton.rollout.seeds import is_seeded
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.proof import ship_until_caught_up
 from onebaton.rollout.steps.provision import Destroy, Provision, Seed
-from onebaton.rollout.steps.step import StepContext, Stopwatch, desired_nodes, host_named, run_step
+from onebaton.rollout.steps.step import (
+    StepContext,
+    Stopwatch,
+    desired_nodes,
+    host_named,
+    leader_of,
+    run_step,
+)
 from onebaton.state.store import read_json
 from onebaton.views import PartRow, RehearsalView, TableRow
 from onebaton.zone.api import session_of
@@ -89,7 +96,8 @@ class Rehearsal:
             self._catch_up(source.host, host, "catching up with the zone")
             view = self._check_schema(situation, source, host, began_at)
             if view.verdict == "cut-over":
-                view = self._migrate_copies(source, host, accepted, view)
+                local_files = self._estimate_files(leader_of(situation.world))
+                view = self._migrate_copies(source, host, accepted, view, local_files)
         except (OnebatonError, KeyboardInterrupt):
             try:
                 self._clean_up(spec, keep=keep)
@@ -279,7 +287,12 @@ class Rehearsal:
         )
 
     def _migrate_copies(
-        self, source: Member, host: SshTarget, accepted: Collection[str], view: RehearsalView
+        self,
+        source: Member,
+        host: SshTarget,
+        accepted: Collection[str],
+        view: RehearsalView,
+        local_files: tuple[PartRow, ...],
     ) -> RehearsalView:
         """Migrate one copy ahead and one whole, compare them, and run ``oned`` on the latter."""
         ctx, migrations, watch = self.ctx, self.migrations, self.watch
@@ -307,7 +320,6 @@ class Rehearsal:
         view = self._check_consistency(source.host, host, view)
         start_s, pools = self._serve(host, source.server.address, after.rows)
         tables = compare(before, after, accepted)
-        local_files = self._estimate_files(source)
         forecast = (*estimate_offline(upgrade_s=upgrade.seconds, start_s=start_s), *local_files)
         view = replace(
             view,
@@ -334,12 +346,12 @@ class Rehearsal:
         method, why = choose_method(self.desired.cut, view)
         return replace(view, way=method, why_this_way=why)
 
-    def _estimate_files(self, source: Member) -> tuple[PartRow, ...]:
+    def _estimate_files(self, leader: Member) -> tuple[PartRow, ...]:
         """Time the cut's search for files that have changed since they were copied ahead."""
-        if source.facts is None or not source.facts.local_datastores:
+        if leader.facts is None or not leader.facts.local_datastores:
             return ()
         begin = self.ctx.clock.monotonic()
-        count = len(self.ctx.mover.disks.read_stamps(source.host))
+        count = len(self.ctx.mover.disks.read_stamps(leader.host))
         what = f"looking for changes in local disks and images ({count})"
         return (PartRow(what, self.ctx.clock.monotonic() - begin, _MEASURED_HERE),)
 
