@@ -332,8 +332,8 @@ def restart(situation: Situation) -> Choice | None:
             why = "the next leader needs a shorter election timeout"
         elif unknown and not chosen:
             why = f"it does not know {', '.join(unknown)}, and could not forward writes there"
-        elif situation.old_leads and preferred and not chosen:
-            why = "it must not compete in the one election"
+        elif preferred and not chosen:
+            why = "with its short election timeout, it would compete with the next leader"
         else:
             continue
         return Restart(member.server, chosen, source.host.name), why
