@@ -279,11 +279,14 @@ class Sequence:
         strategies = ["surge", "one-by-one"] + ["swap"] * bool(self.cluster.platform.nodes())
         self.goal = replace(desired(3, self.random.choice(strategies)), image=patch)
         if self.goal.strategy == "surge" and self.random.random() < 0.5:
+            old = self._servers
             self._run("paused roll", Tool.roll, until="joined")
             self._edit()
-            self._abort()
-        else:
-            self._run("roll", Tool.roll)
+            # If a new server has taken over from a lost leader, there is no way back.
+            if self.cluster.leader.machine in old:
+                self._abort()
+                return
+        self._run("roll", Tool.roll)
 
     def _cut_over(self) -> None:
         self.goal = goal_of(self.random.choice(METHODS))

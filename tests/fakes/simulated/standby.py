@@ -77,7 +77,7 @@ class FakeStandBy:
         self.has_change_log = False
         self._named: dict[str, set[tuple[str, str]]] = {}
         self._lead_by: dict[str, float] = {}
-        self._safeguarded: set[str] = set()
+        self._safeguarded: dict[str, FakeMachine | None] = {}
 
     def begin(self, *hosts: SshTarget, timeout_s: float) -> OnedbRun:  # noqa: ARG002 - part of the interface
         for host in hosts:
@@ -350,7 +350,7 @@ class FakeStandBy:
             machine.returns = (
                 (self._cluster.clock.now() + after_s, new.name, is_incoming) if is_trusted else None
             )
-            self._safeguarded.add(old.name)
+            self._safeguarded[old.name] = asked
         return is_trusted and asked is not None and asked.reachable and asked.ready
 
     def cancel_auto_restart(self, old: SshTarget) -> None:
@@ -374,12 +374,17 @@ class FakeStandBy:
     def tick(self, now: float) -> None:
         """What the machines do by themselves when the tool is dead."""
         machines = self._cluster.machines
-        for name in sorted(self._safeguarded & machines.keys()):
+        for name in sorted(self._safeguarded.keys() & machines.keys()):
             machine = machines[name]
-            if machine.returns is None or machine.returns[0] > now or not machine.ready:
+            if machine.returns is None or machine.returns[0] > now:
+                continue
+            if not machine.ready or not machine.reachable:
                 continue
             new = machines.get(machine.returns[1])
-            if new is None or not new.ready or not new.reachable:
+            # A machine that was created again has another host key.
+            if new is None or new is not self._safeguarded[name]:
+                continue
+            if not new.ready or not new.reachable:
                 continue  # it asks again
             new.given_up = new.given_up is not False
             is_incoming, machine.returns = machine.returns[2], None
