@@ -211,6 +211,9 @@ class Sequence:
             self._switch_on(name)
         self._lost = ""
         self._let_users_work()
+        # It was elected before it had applied a server's deletion (docs/faults.md).
+        if cluster.leader is not None and cluster.leader.servers.keys() - cluster.servers.keys():
+            raise StuckError
 
     def _switch_on(self, name: str) -> None:
         cluster, machine = self.cluster, self.cluster.machines[name]
