@@ -7,15 +7,24 @@ from random import Random
 
 from tests.fakes.danger import insist
 from tests.fakes.simulated.cluster import SimulatedCluster
-from tests.fakes.simulated.disks import owner_of
+from tests.fakes.simulated.disks import IMAGE, owner_of
 
 from onebaton.localfiles.model import Entry
 
-NAMES = ("0", "1", "2", "3", "image4")
+NAMES = ("0", "1", "2", "3", IMAGE)
+
+
+def digest_of(contents: str) -> str:
+    return Entry("", contents).digest
 
 
 def name_version(name: str, contents: str) -> str:
-    return f"{owner_of(name).id}@{Entry(name, contents).digest}"
+    return f"{owner_of(name).id}@{digest_of(contents)}"
+
+
+def list_names(name: str, contents: str) -> set[str]:
+    """The names of a version: by its owner, and by its path once that owner is deleted."""
+    return {name_version(name, contents), f"{owner_of(name).path}@{digest_of(contents)}"}
 
 
 class DiskUsers:
@@ -74,7 +83,7 @@ class DiskUsers:
         lost = self.cluster.machines[machine]
         for contents in {*lost.images.values(), *lost.hidden.values()} & self.precious.keys():
             name = self.precious[contents]
-            if owner_of(name).id in losses or name_version(name, contents) in losses:
+            if owner_of(name).id in losses or not list_names(name, contents).isdisjoint(losses):
                 del self.precious[contents]
 
     def delete(self, name: str) -> None:

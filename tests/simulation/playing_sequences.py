@@ -20,7 +20,7 @@ from tests.fakes.simulated.disks import owner_of
 from tests.fakes.simulated.machines import FakeMachine
 from tests.fakes.simulated.stages import Staging
 from tests.fakes.simulated.tool import Tool
-from tests.simulation.disk_users import DiskUsers, name_version
+from tests.simulation.disk_users import DiskUsers, list_names, name_version
 
 from onebaton.errors import DeadlineError, OnebatonError
 from onebaton.localfiles.notes import FileNotes
@@ -101,8 +101,8 @@ class Sequence:
         insist(not users.list_lacking(), f"after {name}, the leader lacks {users.list_lacking()}")
         listed = {one.id for one in FileNotes(self.cluster.store).load_set_aside()}
         for contents in users.bypassed & users.precious.keys() if not self._lost else ():
-            version = name_version(users.precious[contents], contents)
-            insist(version in listed, f"after {name}, {contents} is not listed as set aside")
+            names = list_names(users.precious[contents], contents)
+            insist(bool(names & listed), f"after {name}, {contents} is not listed as set aside")
 
     # One command, with its fault and the operator's answer
 

@@ -7,9 +7,9 @@ import pytest
 from tests.fakes.desired import desired
 from tests.fakes.simulated.cluster import let_happen, nobody_looks
 from tests.fakes.simulated.commands import Commands, commands
-from tests.fakes.simulated.disks import owner_of
+from tests.fakes.simulated.disks import IMAGE, owner_of
 from tests.fakes.simulated.tool import Tool, running_zone
-from tests.simulation.disk_users import name_version
+from tests.simulation.disk_users import digest_of, name_version
 from tests.simulation.playing_sequences import FAULTS, Sequence, play_sequence
 
 from onebaton.errors import DeadlineError, LockedError, RefusedError
@@ -77,7 +77,7 @@ def test_an_edit_outlasts_its_node_and_those_that_inherited_it():
     assert edit in cluster.machines["z-a1"].passed_on
 
 
-@pytest.fixture(params=["12", "image3"])
+@pytest.fixture(params=["12", IMAGE])
 def behind(zone, request) -> str:
     """The name of a disk whose last version is on z-a1, which is off. Others have older ones."""
     for node, contents in (("z-a3", "first"), ("z-a2", "second"), ("z-a1", "last")):
@@ -99,6 +99,14 @@ def test_no_outdated_copy_is_used_while_the_last_one_is_out_of_reach(zone, behin
     assert zone.run("switchover") == 0, zone.err
 
 
+def test_the_versions_of_a_deleted_owner_stay_set_aside(zone, behind):
+    zone.cluster.disks.at_rest.remove(behind)
+    switch_on(zone.cluster, "z-a1")
+    assert zone.run("recover") == 0, zone.err
+    assert "last" not in zone.cluster.machines["z-a2"].images.values()
+    assert f"{owner_of(behind).path}@{digest_of('last')}" in list_set_aside(zone)
+
+
 def test_an_older_copy_is_used_by_name_and_the_last_one_is_kept(zone, behind):
     first, second, last = (name_version(behind, text) for text in ("first", "second", "last"))
     assert zone.run("recover", "--use-copy", first) != 0
@@ -116,7 +124,7 @@ def test_an_older_copy_is_used_by_name_and_the_last_one_is_kept(zone, behind):
     assert [text for m in zone.cluster.machines.values() for text in m.hidden.values()] == ["last"]
 
 
-@pytest.mark.parametrize("name", ["12", "image3"])
+@pytest.mark.parametrize("name", ["12", IMAGE])
 @pytest.mark.parametrize("moment", ["before the command", "before hide z-a2"])
 def test_the_last_version_is_kept_if_a_user_has_booted_an_outdated_one(zone, name, moment):
     cluster = zone.cluster

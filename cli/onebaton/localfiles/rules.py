@@ -90,7 +90,7 @@ class Survey:
         usage = self.usage
         # A VM's driver would overwrite it with files that may not be derived from it.
         is_on_hypervisor = usage.find_owner(path) is not None and not usage.is_needed(path)
-        if is_on_hypervisor or self.is_busy(path):
+        if is_on_hypervisor or self.is_busy(path) or usage.is_orphan(path):
             return []
         copies = self.unused.get(path, ())
         current = [

@@ -1,9 +1,13 @@
 """What the database says about the files on the front-ends: whose they are, and how new."""
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from onebaton.localfiles.model import Copy, Directory, Listing, Owner, stem_of
+
+#: How OpenNebula names the file of an image or of a marketplace app.
+_GENERATED_NAME = re.compile(r"[0-9a-f]{32}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,6 +91,13 @@ class Usage:
         if path not in self.owners and self.is_vm_directory(path) and name in self.vms:
             return Owner(f"vm:{name}", self.vms[name], path)
         return self.owners.get(path)
+
+    def is_orphan(self, path: str) -> bool:
+        """Whether it is named for a VM, an image or an app that the database does not have."""
+        name = path.rpartition("/")[2]
+        if self.find_owner(path) is not None or name in self.work.known:
+            return False
+        return self.is_vm_directory(path) or bool(_GENERATED_NAME.fullmatch(name))
 
     def is_needed(self, path: str) -> bool:
         """Whether OpenNebula will read it on the leader."""

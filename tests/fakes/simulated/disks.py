@@ -1,6 +1,6 @@
 """The port ``Disks`` in a simulated cluster: one datastore; contents serve as versions.
 
-A name of digits is a VM's directory. A name like ``image3`` is a persistent image.
+A name of digits is a VM's directory. ``IMAGE`` is the file of a persistent image.
 """
 
 import itertools
@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from tests.fakes.simulated.cluster import SimulatedCluster
 
 DATASTORE = "/var/lib/one/datastores/0"
+IMAGE = "5c26809280dfa5f32eeaf7af2ffe77fe"
 
 
 def _succeed(_call: str, _machine: str) -> None:
@@ -29,7 +30,7 @@ def _succeed(_call: str, _machine: str) -> None:
 def owner_of(name: str) -> Owner:
     if name.isdecimal():
         return Owner(f"vm:{name}", f"web{name}", f"{DATASTORE}/{name}")
-    return Owner(f"image:{name.removeprefix('image')}", "data", f"{DATASTORE}/{name}")
+    return Owner("image:3", "data", f"{DATASTORE}/{name}")
 
 
 class FakeDisks:
