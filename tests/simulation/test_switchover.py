@@ -87,6 +87,19 @@ def test_an_earlier_successor_that_was_deposed_does_not_compete() -> None:
     assert_at_rest(cluster, ["z-a2", "z-a1", "z-a3"])
 
 
+def test_a_rollout_restarts_a_follower_that_was_left_with_the_short_timeout() -> None:
+    cluster = running_zone(GOAL)
+    tool = Tool(cluster, GOAL)
+    follower = next(node.host for node in cluster.platform.nodes() if node.spec.name == "z-a3")
+    tool.ctx.configure(follower, 2, [*cluster.servers.values()], preferred=True)
+    cluster.kill("z-a3")
+    cluster.bring_back("z-a3")
+    cluster.clock.sleep(20.0)
+    assert cluster.raft.oneds["z-a3"].election_timeout_s < NORMAL_MS / 1000
+    tool.roll()
+    assert cluster.raft.oneds["z-a3"].election_timeout_s == NORMAL_MS / 1000
+
+
 def test_killed_at_each_change_it_switches_over_once() -> None:
     start = running_zone(GOAL)
     for number in itertools.count():

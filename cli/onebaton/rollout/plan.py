@@ -332,7 +332,7 @@ def restart(situation: Situation) -> Choice | None:
             why = "the next leader needs a shorter election timeout"
         elif unknown and not chosen:
             why = f"it does not know {', '.join(unknown)}, and could not forward writes there"
-        elif preferred and not chosen:
+        elif preferred and not chosen and timeout_ms != situation.desired.oned.election_timeout_ms:
             why = "with its short election timeout, it would compete with the next leader"
         else:
             continue
