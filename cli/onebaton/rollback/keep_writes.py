@@ -178,17 +178,20 @@ def _transfer_last_writes(
     leader: SshTarget | None,
     limit_s: float,
 ) -> None:
-    if (source := switch.stop_new(leader)) is None:
-        raise StepFailedError(
-            "no readable new database is known to have every acknowledged write",
-            resolution="Recover the new servers' machines and MariaDB, then run the same command "
-            "again. To roll back without the writes: onebaton rollback --discard-writes",
-        )
+    switch.stop_new(leader)
+    # The search for changed files begins first, because it takes longer with more VMs.
     with (
         switch.timed("last writes converted"),
         in_background(partial(files.finish, lambda: limit_s)) as copied,
-        in_background(partial(conversion.copy_secrets, source)) as secrets,
     ):
-        conversion.follow(source, timeout_s=limit_s)
+        if (source := switch.new.find_complete(leader)) is None:
+            raise StepFailedError(
+                "no readable new database is known to have every acknowledged write",
+                resolution="Recover the new servers' machines and MariaDB, then run the same "
+                "command again. To roll back without the writes: onebaton rollback "
+                "--discard-writes",
+            )
+        with in_background(partial(conversion.copy_secrets, source)) as secrets:
+            conversion.follow(source, timeout_s=limit_s)
         copied.result()
         secrets.result()

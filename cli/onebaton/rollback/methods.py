@@ -63,11 +63,9 @@ class Switch:
     def timed(self, part: str) -> AbstractContextManager[None]:
         return timed(self.ctx, "rolling back", part)
 
-    def stop_new(self, leader: SshTarget | None) -> SshTarget | None:
-        """Returns a machine that has every acknowledged write, if there is one."""
+    def stop_new(self, leader: SshTarget | None) -> None:
         with self.timed("new servers stopped and masked"):
             self.new.stop_and_mask(leader)
-            return self.new.find_complete(leader)
 
 
 class Method:
@@ -109,7 +107,8 @@ class DiscardWrites(Method):
             afterwards.enter_context(switch.quiesce())
             leader = switch.new.find_leader()
             switch.begin(self.kind)
-            source = switch.stop_new(leader)
+            switch.stop_new(leader)
+            source = switch.new.find_complete(leader)
             with switch.timed("old databases protected"):
                 # Clients kept writing after the operator saw the list.
                 found = losses.compare(
