@@ -175,6 +175,38 @@ class BackupRow:
 
 
 @dataclass(frozen=True, slots=True)
+class EffectRow:
+    """One thing that new nodes would do otherwise than the old servers, and to how many objects.
+
+    :param id: the value of ``--accept-loss`` that accepts it.
+    :param is_failure: an action would fail; otherwise its result would differ.
+    """
+
+    id: str
+    what: str
+    evidence: str
+    remedy: str
+    count: int
+    is_failure: bool
+
+
+@dataclass(frozen=True, slots=True)
+class WorkloadsView:
+    """The result of trying a cloud's objects on the old servers' release and on the new nodes'.
+
+    :param objects: how many were tried, by their noun. Equal objects share one of the ``trials``.
+    :param not_covered: what could not be compared, and why.
+    :param tried: a digest of each group of equal objects, and of both configurations.
+    """
+
+    objects: tuple[tuple[str, int], ...] = ()
+    trials: int = 0
+    effects: tuple[EffectRow, ...] = ()
+    not_covered: tuple[str, ...] = ()
+    tried: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
 class RehearsalView:
     """What a rehearsal of a schema change found.
 
@@ -199,6 +231,8 @@ class RehearsalView:
     :param warnings: what the migrators printed.
     :param fsck_known: findings of fsck that production has already.
     :param fsck_caused: its other findings, which a cut-over repairs.
+    :param workloads: ``None`` in the report of an earlier onebaton.
+    :param overlay: the digest of the files of ``configuration.directory`` that its node had.
     """
 
     title: str
@@ -241,6 +275,8 @@ class RehearsalView:
     removed: tuple[ObjectRow, ...] = ()
     fsck_known: tuple[str, ...] = ()
     fsck_caused: tuple[str, ...] = ()
+    workloads: WorkloadsView | None = None
+    overlay: str = ""
 
     def name_removed(self, table: str, *, limit: int = 10) -> str:
         """The objects that go with a table's rows. ``vm_import`` lists the VMs that are ended."""

@@ -1,12 +1,13 @@
-# Takes the place of OpenNebula's drivers on a clone's node, and reports each action as done. It
+# Takes the place of OpenNebula's drivers in a clone or a sandbox, and reports each action as done. It
 # speaks their line protocol (docs/opennebula.md, "The drivers' protocol"), and reaches only oned.
+# Under the name "silent" it answers no request.
 require 'cgi'
 require 'net/http'
 require 'securerandom'
 require 'zlib'
 
 # Clients, such as OneFlow, expect to see the states on the way.
-LATENCY_S = 0.5
+LATENCY_S = ARGV.include?('--at-once') ? 0 : 0.5
 # For a host or a datastore that production has never measured.
 NEW_HOST = "HYPERVISOR=kvm\nTOTALCPU=3200\nTOTALMEMORY=134217728\n" \
            "DS_LOCATION_TOTAL_MB=1048576\nDS_LOCATION_FREE_MB=1048576\nDS_LOCATION_USED_MB=0".freeze
@@ -50,7 +51,8 @@ def act_on_vm(action, id, xml)
   case action
   when 'DEPLOY'
     # What the guest would tell OneGate, and a service may wait for.
-    Thread.new { sleep 3; call('vm.update', id, 'READY=YES', 1) } if field(xml, 'REPORT_READY').casecmp?('yes')
+    reports = LATENCY_S.positive? && field(xml, 'REPORT_READY').casecmp?('yes')
+    Thread.new { sleep 3; call('vm.update', id, 'READY=YES', 1) } if reports
     SecureRandom.uuid
   when 'SNAPSHOTCREATE' then "snap-#{SecureRandom.hex(4)}"
   when 'BACKUP' then "#{SecureRandom.hex(4)} 1 qcow2"
@@ -104,6 +106,6 @@ $stdin.each_line do |line|
   when 'INIT' then $stdout.write("INIT SUCCESS - -\n")
   when 'FINALIZE' then break
   when nil, 'DRIVER_CANCEL', 'BACKUPCANCEL' then next
-  else requests << [action, id, rest.last]
+  else requests << [action, id, rest.last] unless $PROGRAM_NAME.end_with?('silent')
   end
 end

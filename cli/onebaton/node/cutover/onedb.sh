@@ -49,6 +49,7 @@ trap 'rm -f "$out" "$out.peak" "$out.rb"' EXIT
 source known_encodings.rb
 source onedb.rb
 source floating_leases.rb
+source service_roles.rb
 RUBY
 begin=$(date +%s%N)
 set -m

@@ -1,0 +1,176 @@
+"""Turns the outcomes of both releases into effects: one for each cause, with its objects."""
+
+import hashlib
+import re
+import tomllib
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
+from fnmatch import fnmatchcase
+from pathlib import Path
+
+from onebaton.util.lists import name_some
+from onebaton.util.plural import plural
+from onebaton.views import EffectRow
+from onebaton.workloads.actions import Action, Outcome
+from onebaton.workloads.differences import Difference, list_differences
+from onebaton.workloads.model import Sample
+
+#: How many objects and reasons are named, and how much of a value or an error is shown.
+NAMED, SHOWN_VALUE, SHOWN_ERROR = 3, 80, 240
+#: A value is not shown if its path or its text has one of these: users keep secrets there.
+_PRIVATE = re.compile(r"CONTEXT|USER_TEMPLATE|RAW|invalid|PASS|SECRET|TOKEN|KEY", re.IGNORECASE)
+_REMEDY = "Set the former value in configuration.directory, or in the objects themselves."
+_FAILURE_REMEDY = "Correct these objects or the configuration, so that both releases accept them."
+
+
+@dataclass(frozen=True, slots=True)
+class Harmless:
+    """Differences that no user notices; ``effects.toml`` explains the fields."""
+
+    paths: Sequence[str]
+    why: str
+    old: str = "*"
+    new: str = "*"
+    ignoring: str = "(?s).*"
+    new_only: bool = False
+
+    def covers(self, difference: Difference, *, is_new: bool) -> bool:
+        old, new = difference.old or "", difference.new or ""
+        return (
+            (is_new or not self.new_only)
+            and _matches(difference.path, self.paths)
+            and fnmatchcase(old, self.old)
+            and fnmatchcase(new, self.new)
+            and re.sub(self.ignoring, "", old) == re.sub(self.ignoring, "", new)
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Known:
+    """Words for a difference. It ``explains`` others of the same object, which are left out."""
+
+    id: str
+    paths: Sequence[str]
+    effect: str
+    remedy: str
+    explains: Sequence[str] = ()
+
+
+_TABLE = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
+HARMLESS = tuple(Harmless(**entry) for entry in _TABLE["harmless"])
+KNOWN = tuple(Known(**entry) for entry in _TABLE["known"])
+
+
+@dataclass(frozen=True, slots=True)
+class _Cause:
+    """Two are equal if their ids are; the texts are those of the first object that had it."""
+
+    id: str
+    effect: str = field(compare=False)
+    example: str = field(compare=False)
+    remedy: str = field(compare=False, default="")
+    is_failure: bool = field(compare=False, default=False)
+
+
+class Effects:
+    """Collects the trials. It keeps no outcome, so its memory does not grow with their size."""
+
+    def __init__(self) -> None:
+        self._found: dict[_Cause, dict[Sample, None]] = {}
+        self._failed_before: dict[_Cause, dict[Sample, None]] = {}
+
+    def add(self, action: Action, sample: Sample, old: Outcome, new: Outcome) -> None:
+        if old.error:
+            cause = _explain_failure(action, old.error)
+            self._failed_before.setdefault(cause, {})[sample] = None
+            return
+        if new.error:
+            causes = [_explain_failure(action, new.error)]
+        else:
+            causes = _explain(list_differences(old.results, new.results), action)
+        for cause in causes:
+            self._found.setdefault(cause, {})[sample] = None
+
+    def list_rows(self) -> tuple[EffectRow, ...]:
+        """Failures first, then by the number of objects."""
+        rows = [
+            EffectRow(
+                id=f"workload:{cause.id}",
+                what=f"{_count(samples)} would {cause.effect}",
+                evidence=f"{_name(samples)} ({cause.example})",
+                remedy=cause.remedy,
+                count=sum(sample.count for sample in samples),
+                is_failure=cause.is_failure,
+            )
+            for cause, samples in self._found.items()
+        ]
+        return tuple(sorted(rows, key=lambda row: (not row.is_failure, -row.count, row.id)))
+
+    def list_not_covered(self) -> tuple[str, ...]:
+        return tuple(
+            f"{_count(samples)} would {cause.effect} on the old release too: "
+            f"{_name(samples)} ({cause.example})"
+            for cause, samples in self._failed_before.items()
+        )
+
+
+def _explain_failure(action: Action, error: str) -> _Cause:
+    """Errors that differ only in numbers, times and quoted names have one cause."""
+    text = " ".join(re.sub(r"^\w{3} \w{3} [ \d:]+ \d{4}: |\[one\.[\w.]+\]", "", error).split())
+    general = re.sub(r"\d+|'[^']*'|\"[^\"]*\"|\b[Rr]ole \S+", "", text)
+    digest = hashlib.sha256(general.encode()).hexdigest()[:6]
+    example = _shorten(text, SHOWN_ERROR).removesuffix(".")
+    return _Cause(f"{action.name}-{digest}", action.failure, example, _FAILURE_REMEDY, True)
+
+
+def _explain(differences: Iterable[Difference], action: Action) -> list[_Cause]:
+    def is_harmless(difference: Difference) -> bool:
+        return any(entry.covers(difference, is_new=action.creates_objects) for entry in HARMLESS)
+
+    left = [one for one in differences if not is_harmless(one)]
+    causes = []
+    for known in KNOWN:
+        if own := [one for one in left if _matches(one.path, known.paths)]:
+            causes.append(_Cause(known.id, known.effect, _show(own[0]), known.remedy))
+            left = [one for one in left if not _matches(one.path, [*known.paths, *known.explains])]
+    for one in left:
+        path = one.path.removeprefix("definition/")
+        verb = "get" if one.old is None else "lose" if one.new is None else "get another"
+        causes.append(_Cause(path, f"{verb} {path}", _show(one), _REMEDY))
+    return causes
+
+
+def _matches(path: str, patterns: Iterable[str]) -> bool:
+    return any(fnmatchcase(path, pattern) for pattern in patterns)
+
+
+def _show(difference: Difference) -> str:
+    if _PRIVATE.search(f"{difference.path} {difference.old} {difference.new}"):
+        return "the values are not shown"
+    values = (difference.old, difference.new)
+    return " → ".join("not set" if one is None else _shorten(one, SHOWN_VALUE) for one in values)
+
+
+def _shorten(text: str, length: int) -> str:
+    text = " ".join(text.split()) or "empty"
+    return text if len(text) <= length else f"{text[: length - 1]}…"
+
+
+def count_objects(samples: Iterable[Sample]) -> Counter[str]:
+    counts = Counter[str]()
+    for sample in samples:
+        counts[sample.pool.noun] += sample.count
+    return counts
+
+
+def _count(samples: Iterable[Sample]) -> str:
+    *first, last = (plural(count, noun) for noun, count in count_objects(samples).items())
+    return f"{', '.join(first)} and {last}" if first else last
+
+
+def _name(samples: Iterable[Sample]) -> str:
+    """One object of each sample comes before the second of any."""
+    samples = [*samples]
+    names = [s.names[place] for place in range(NAMED) for s in samples if place < len(s.names)]
+    return name_some(names, NAMED, total=sum(sample.count for sample in samples))

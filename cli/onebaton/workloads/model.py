@@ -1,0 +1,97 @@
+"""The objects that are tried, and the port through which a trial acts on one release."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Protocol
+from xml.etree.ElementTree import Element
+
+
+@dataclass(frozen=True, slots=True)
+class Pool:
+    """A class of objects.
+
+    :param kind: its name in the API's methods, or in OneFlow's paths.
+    :param rows: the SQL condition for those rows of ``table`` that can be tried.
+    """
+
+    noun: str
+    kind: str
+    table: str
+    rows: str = "TRUE"
+
+    @property
+    def is_flow(self) -> bool:
+        return self.table == "document_pool"
+
+
+VM = Pool("VM", "vm", "vm_pool", "state <> 6")
+VM_TEMPLATE = Pool("VM template", "template", "template_pool")
+NETWORK_TEMPLATE = Pool("network template", "vntemplate", "vn_template_pool")
+SERVICE_TEMPLATE = Pool("service template", "service_template", "document_pool", "type = 101")
+#: The state 5 is DONE.
+_STATE = "JSON_VALUE(EXTRACTVALUE(body, '/DOCUMENT/TEMPLATE/BODY'), '$.state')"
+SERVICE = Pool("service", "service", "document_pool", f"type = 100 AND {_STATE} <> 5")
+#: A service's own user, such as serveradmin, can act only for others.
+USER = Pool("user", "user", "user_pool", r"body NOT REGEXP '<AUTH_DRIVER>(<!.CDATA.)?server_'")
+POOLS = (
+    *(VM, VM_TEMPLATE, NETWORK_TEMPLATE, SERVICE_TEMPLATE, SERVICE, USER),
+    Pool("backup job", "backupjob", "backupjob_pool"),
+    Pool("cluster", "cluster", "cluster_pool"),
+    Pool("datastore", "datastore", "datastore_pool"),
+    Pool("group", "group", "group_pool"),
+    Pool("hook", "hook", "hook_pool"),
+    Pool("host", "host", "host_pool"),
+    Pool("image", "image", "image_pool"),
+    Pool("marketplace", "market", "marketplace_pool"),
+    Pool("network", "vn", "network_pool"),
+    Pool("security group", "secgroup", "secgroup_pool"),
+    Pool("VDC", "vdc", "vdc_pool"),
+    Pool("virtual router", "vrouter", "vrouter_pool"),
+    Pool("VM group", "vmgroup", "vmgroup_pool"),
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Sample:
+    """One object that stands for ``count`` of them, which differ only in names, addresses or sizes.
+
+    :param names: of the first few.
+    :param digest: of what they have in common.
+    """
+
+    pool: Pool
+    id: int
+    owner: str
+    count: int
+    names: tuple[str, ...]
+    digest: str
+
+
+class TrialError(Exception):
+    """OpenNebula has refused an action, or has not completed it. That is a trial's result."""
+
+
+class Cloud(Protocol):
+    """One release in its sandbox. Without a ``user``, oneadmin acts."""
+
+    deadline_factor: float
+
+    def is_running(self) -> bool: ...
+
+    def start(self) -> None:
+        """Start its programs, or start them again."""
+
+    def call(self, method: str, *arguments: object, user: str = "") -> Any:  # noqa: ANN401 - by method
+        """Call ``one.METHOD``; raises TrialError if that fails."""
+
+    def read(self, kind: str, *arguments: object) -> Element:
+        """The answer of ``one.KIND.info``."""
+
+    def list_hosts(self) -> Sequence[Element]:
+        """As they were at the first call."""
+
+    def call_flow(self, request: str, body: Mapping[str, object], *, user: str) -> Any:  # noqa: ANN401 - JSON
+        """Send OneFlow a request such as ``PUT /service/7``; raises TrialError if that fails."""
+
+    def read_file(self, path: str) -> str:
+        """Empty if there is no such file."""

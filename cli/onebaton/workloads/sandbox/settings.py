@@ -1,0 +1,142 @@
+"""The configuration of a sandbox: a front-end's own, with other ports and simulated drivers."""
+
+import hashlib
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from onebaton import shell
+from onebaton.node.config import oned_conf
+from onebaton.node.config.configuration import File, Files
+
+#: On a node. Only root can enter it.
+DIRECTORY = "/var/lib/onebaton/trial"
+#: In MariaDB.
+ACCOUNT = "onebaton_trial"
+ONED_CONF, FLOW_CONF = "etc/one/oned.conf", "etc/one/oneflow-server.conf"
+#: The files and directories that decide what ``oned`` and OneFlow make of an object.
+DECISIVE = (ONED_CONF, FLOW_CONF, "etc/one/vmm_exec", "var/lib/one/remotes/VERSION")
+
+_DRIVERS = "usr/local/lib/onebaton"
+#: The drivers that report success. All others answer nothing: monitoring, hooks, the scheduler.
+_ANSWERING = {
+    "VM_MAD": "one_vmm_exec",
+    "TM_MAD": "one_tm",
+    "DATASTORE_MAD": "one_datastore",
+    "IPAM_MAD": "one_ipam",
+    "AUTH_MAD": "one_auth_mad",
+}
+#: The statements that belong to one server, and not to the cloud.
+_REPLACED = (*oned_conf.MANAGED, "HOSTNAME", "LOG", "GRPC_PORT", "GRPC_LISTEN_ADDRESS")
+
+
+@dataclass(frozen=True, slots=True)
+class Place:
+    """Where a sandbox is on its node. No account of the node has its ``uid``."""
+
+    name: str
+    uid: int
+    port: int
+
+    @property
+    def root(self) -> str:
+        return f"{DIRECTORY}/{self.name}"
+
+    @property
+    def flow_port(self) -> int:
+        return self.port + 2
+
+    @property
+    def endpoint(self) -> str:
+        return f"http://127.0.0.1:{self.port}/RPC2"
+
+
+OLD, NEW = Place("old", 60900, 12633), Place("new", 60901, 22633)
+
+
+@dataclass(frozen=True, slots=True)
+class Login:
+    """A sandbox's ``password`` is that of all its users, and of its account in MariaDB."""
+
+    database: str
+    administrator: str
+    password: str
+    zone_id: int
+    is_federated: bool
+
+
+def digest_settings(*machines: Files) -> str:
+    """A digest of these machines' decisive files, which is the same for all servers of a zone."""
+    digest = hashlib.sha256()
+    for files in machines:
+        for name, file in sorted(files.items()):
+            text = _remove_own_statements(file.text) if name == ONED_CONF else file.text
+            digest.update(repr((name, text.split())).encode("utf-8", "surrogateescape"))
+    return digest.hexdigest()
+
+
+def make_files(own: Files, place: Place, login: Login) -> Files:
+    """The files that a sandbox has in place of those of its front-end, which are ``own``."""
+    simulator = f"#!/usr/bin/ruby\n{shell.text_of('node/config/simulator.rb')}".encode()
+    texts = {
+        ONED_CONF: _make_oned_conf(own[ONED_CONF].text, place, login),
+        "var/lib/one/.one/one_auth": f"{login.administrator}:{login.password}\n",
+    }
+    if FLOW_CONF in own:
+        texts[FLOW_CONF] = _make_flow_conf(own[FLOW_CONF].text, place)
+    files = {name: File(b"").with_text(text) for name, text in texts.items()}
+    for program in (*_ANSWERING.values(), "silent"):
+        files[f"{_DRIVERS}/{program}"] = File(simulator, 0o755)
+    return files
+
+
+def _remove_own_statements(text: str) -> str:
+    for name in _REPLACED:
+        text = oned_conf.without(text, name)
+    return text
+
+
+def _make_oned_conf(text: str, place: Place, login: Login) -> str:
+    old = oned_conf.find(oned_conf.parse(text, file="oned.conf"), "DB")
+    database = {key: value.text for key, value in old.attributes} if old else {}
+    database |= {"BACKEND": "mysql", "SERVER": "127.0.0.1", "PORT": "3306", "CONNECTIONS": "5"}
+    database |= {"USER": ACCOUNT, "PASSWD": login.password, "DB_NAME": login.database}
+    # A slave would wait for its master. As a master without slaves it has the same objects.
+    mode = "MASTER" if login.is_federated else "STANDALONE"
+    federation = {"MODE": mode, "ZONE_ID": str(login.zone_id), "SERVER_ID": "-1", "MASTER_ONED": ""}
+    statements = (
+        *_simulate_drivers(_remove_own_statements(text)),
+        oned_conf.format_list("DB", database),
+        oned_conf.format_list("FEDERATION", federation),
+        'LOG = [ SYSTEM = "file", DEBUG_LEVEL = 0 ]',
+        'HOSTNAME = "localhost"',
+        f'PORT = {place.port}\nLISTEN_ADDRESS = "127.0.0.1"',
+        f'GRPC_PORT = {place.port + 1}\nGRPC_LISTEN_ADDRESS = "127.0.0.1"',
+    )
+    return "\n".join(statements) + "\n"
+
+
+def _simulate_drivers(text: str) -> Iterator[str]:
+    """The statements of a file. Each driver keeps its attributes, but gets another program."""
+    for statement in oned_conf.parse(text, file="oned.conf"):
+        if statement.attribute("EXECUTABLE") is None:
+            yield text[statement.start : statement.end]
+            continue
+        attributes = {key: value.text for key, value in reversed(statement.attributes)}
+        attributes["EXECUTABLE"] = f"/{_DRIVERS}/{_ANSWERING.get(statement.name, 'silent')}"
+        attributes["ARGUMENTS"] = "--at-once"
+        yield oned_conf.format_list(statement.name, attributes)
+
+
+def _make_flow_conf(text: str, place: Place) -> str:
+    """Of two equal keys, Ruby takes the last. OneFlow gets no events, and so looks again."""
+    settings = {
+        "one_xmlrpc": place.endpoint,
+        "subscriber_endpoint": "tcp://127.0.0.1:1",
+        "wait_timeout": 0.2,
+        "host": "127.0.0.1",
+        "port": place.flow_port,
+        "default_cooldown": 0,
+        "concurrency": 1000,
+        "log": "\n  :level: 1\n  :system: file",
+    }
+    return text + "".join(f"\n:{key}: {value}" for key, value in settings.items()) + "\n"
