@@ -1,15 +1,18 @@
 """The port ``Cloud`` in memory."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from xml.etree import ElementTree
 
 from onebaton.cloud.baseline import Baseline
 from onebaton.cloud.guard import Findings, Generations
-from onebaton.errors import OnebatonError
+from onebaton.errors import OnebatonError, UnavailableError
 from onebaton.model.node import SshTarget
-from onebaton.model.survey import CloudSurvey
+from onebaton.model.survey import CloudSurvey, Pool
 from onebaton.model.world import Member, World
 from onebaton.rollout.steps.step import StepContext
+
+_TAGS = {"host": "HOST", "datastore": "DATASTORE", "network": "VNET", "VM": "VM"}
 
 
 @dataclass
@@ -24,6 +27,9 @@ class FakeCloud:
     :ivar meanwhile: is given the world of each call.
     :ivar found: what a survey finds or raises.
     :ivar surveyed: the leader of each survey, and whether it logged in to hypervisors.
+    :ivar objects: XML whose root has the objects of all pools.
+    :ivar unreadable: the pools that cannot be read.
+    :ivar pools_read: each pool that was asked for.
     """
 
     baseline: Baseline = field(default_factory=Baseline)
@@ -35,6 +41,9 @@ class FakeCloud:
     found: CloudSurvey | OnebatonError | KeyboardInterrupt = field(default_factory=CloudSurvey)
     surveyed: list[tuple[str, bool]] = field(default_factory=list)
     on_old: Callable[[Generations], Findings] = lambda _generations: Findings()
+    objects: str = "<CLOUD/>"
+    unreadable: tuple[Pool, ...] = ()
+    pools_read: list[Pool] = field(default_factory=list)
 
     def check_old_servers(self, generations: Generations, _clock: object) -> Findings:
         return self.on_old(generations)
@@ -44,6 +53,12 @@ class FakeCloud:
         if not isinstance(self.found, CloudSurvey):
             raise self.found
         return self.found if log_in else replace(self.found, software=())
+
+    def read_pool(self, _leader: Member | None, pool: Pool) -> Iterator[ElementTree.Element]:
+        self.pools_read.append(pool)
+        if pool in self.unreadable:
+            raise UnavailableError("timed out")
+        return ElementTree.fromstring(self.objects).iterfind(_TAGS[pool])
 
     def compare(
         self, _site: StepContext, world: World, nodes: Sequence[SshTarget]

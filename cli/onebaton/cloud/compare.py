@@ -4,6 +4,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import compress, filterfalse
+from xml.etree.ElementTree import Element
 
 from onebaton.cloud.baseline import Baseline
 from onebaton.cloud.canary import Canary
@@ -30,7 +31,7 @@ from onebaton.config.inventory import is_accepted
 from onebaton.errors import DeadlineError, OnebatonError, RefusedError, StepFailedError
 from onebaton.model.finding import Finding, Verdict
 from onebaton.model.node import SshTarget
-from onebaton.model.survey import CloudSurvey, Logins
+from onebaton.model.survey import CloudSurvey, Logins, Pool
 from onebaton.model.world import Member, World
 from onebaton.node.access.reachability import OPEN, knock
 from onebaton.node.inspection.listening import OPENNEBULA_UNITS, is_operator_port, is_stable
@@ -39,6 +40,7 @@ from onebaton.rollout.steps.step import StepContext, inventory_sources, leader_o
 from onebaton.util.lists import name_some
 from onebaton.util.plural import plural
 from onebaton.zone.api import OneZone
+from onebaton.zone.pools import read_pool
 
 #: Before failed checks are repeated: a service may still be starting.
 PAUSE_S = 2.0
@@ -181,6 +183,9 @@ class SshCloud(Cloud):
 
     def survey(self, leader: Member, *, log_in: Logins) -> CloudSurvey:
         return survey_cloud(self.probe, self.api, leader, log_in=log_in)
+
+    def read_pool(self, leader: Member, pool: Pool) -> Iterator[Element]:
+        return read_pool(self.api, leader.server.endpoint, pool)
 
     def _check_twice(
         self,

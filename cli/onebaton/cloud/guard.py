@@ -5,10 +5,11 @@ them. After a failure, correct ``cluster.yaml`` and run again.
 """
 
 import math
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
 from typing import Protocol
+from xml.etree.ElementTree import Element
 
 from onebaton.cloud.baseline import Baseline
 from onebaton.cloud.checks import NAMED, CloudError, Key, list_failures, list_remedies
@@ -17,7 +18,7 @@ from onebaton.model.facts import PremigrationStage
 from onebaton.model.finding import Finding
 from onebaton.model.losses import offer_losses
 from onebaton.model.node import SshTarget
-from onebaton.model.survey import CloudSurvey, Logins
+from onebaton.model.survey import CloudSurvey, Logins, Pool
 from onebaton.model.world import Member, World
 from onebaton.ports import Clock
 from onebaton.rollout.desired import DesiredState
@@ -93,6 +94,9 @@ class Cloud(Protocol):
 
     def survey(self, leader: Member, *, log_in: Logins) -> CloudSurvey:
         """List the drivers in use; with ``log_in``, also the software of the hypervisors."""
+
+    def read_pool(self, leader: Member, pool: Pool) -> Iterator[Element]:
+        """Yield the objects of a pool. Each is valid only until the next."""
 
 
 @dataclass(slots=True)

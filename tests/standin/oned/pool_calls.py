@@ -40,6 +40,7 @@ class PoolCalls:
                 continue
             calls.methods[f"one.{kind.call}pool.info"] = reading(partial(self._list, kind))
             calls.methods[f"one.{kind.call}.info"] = reading(partial(self._info, kind))
+        calls.methods["one.vmpool.infoextended"] = calls.methods["one.vmpool.info"]
 
     def _config(self, caller: Caller, arguments: Arguments) -> str:
         if not caller.is_admin:
