@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 
 from onebaton.concurrency.parallel import in_background, on_each
 from onebaton.errors import OnebatonError
+from onebaton.health.fault_search import Impact
 from onebaton.model.facts import ConfigChange, Examination, ServedCertificate, Undecided, Unknown
 from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
@@ -45,6 +46,7 @@ class Checkup:
     :param certificates: that each machine served at the time ``checked_at``.
     :param jobs: what happens to the servers' cron jobs and timers.
     :param files: the disks and images that the leader lacks, and the versions that are set aside.
+    :param faults: those that are new in the target release; ``None`` if there was no search.
     """
 
     window_s: float
@@ -61,6 +63,7 @@ class Checkup:
     checked_at: float = 0.0
     jobs: tuple[str, ...] = ()
     files: tuple[Finding, ...] | Unknown = ()
+    faults: tuple[Impact, ...] | None = None
 
     @property
     def carried(self) -> tuple[str, ...]:

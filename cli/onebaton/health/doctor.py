@@ -6,7 +6,13 @@ and adds what the gate does not cover. :func:`find_blockers` makes a rollout ref
 
 from dataclasses import dataclass, replace
 
-from onebaton.health import host_checks, hypervisor_checks, machine_checks, zone_checks
+from onebaton.health import (
+    fault_checks,
+    host_checks,
+    hypervisor_checks,
+    machine_checks,
+    zone_checks,
+)
 from onebaton.health.check import Check, Diagnosis, DoctorInputs, busy_members
 from onebaton.model.finding import Finding
 from onebaton.model.world import World
@@ -28,7 +34,7 @@ class DoctorView:
 #: In the order in which an operator would ask.
 CHECKS = [
     value
-    for part in (zone_checks, machine_checks, host_checks, hypervisor_checks)
+    for part in (zone_checks, machine_checks, host_checks, hypervisor_checks, fault_checks)
     for value in vars(part).values()
     if isinstance(value, Check)
 ]

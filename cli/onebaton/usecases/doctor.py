@@ -4,12 +4,13 @@ from dataclasses import replace
 from functools import partial
 
 from onebaton.adoption.inventory import review, review_image
-from onebaton.concurrency.parallel import on_each
+from onebaton.concurrency.parallel import in_background, on_each
 from onebaton.context import Context
 from onebaton.errors import OnebatonError
 from onebaton.health.check import DoctorInputs
 from onebaton.health.checkup import collect_checkup
 from onebaton.health.doctor import DoctorView, diagnose
+from onebaton.health.fault_search import Impact, search_faults
 from onebaton.hypervisors.upgrade import can_reach_hosts
 from onebaton.jobs.rules import describe_jobs
 from onebaton.localfiles.problems import list_findings
@@ -61,17 +62,19 @@ def collect_inputs(
     :param log_in: to the hypervisors too. That finds no blocker, and waits for those that are down.
     """
     config, situation = context.config, Situation(desired, world)
-    checkup = collect_checkup(
-        context.api,
-        context.examiner.examine,
-        world,
-        clock=context.clock,
-        window_s=window_s,
-        compare=partial(_find_changed_files, context, situation),
-        take_inventory=partial(find_undecided, context, desired, world),
-        survey_cloud=partial(survey_cloud, context, world, log_in=log_in),
-    )
-    checkup = replace(checkup, jobs=_describe_jobs(context, situation))
+    with in_background(partial(_search_faults, context, situation)) as searching:
+        checkup = collect_checkup(
+            context.api,
+            context.examiner.examine,
+            world,
+            clock=context.clock,
+            window_s=window_s,
+            compare=partial(_find_changed_files, context, situation),
+            take_inventory=partial(find_undecided, context, desired, world),
+            survey_cloud=partial(survey_cloud, context, world, log_in=log_in),
+        )
+        faults = searching.result()
+    checkup = replace(checkup, jobs=_describe_jobs(context, situation), faults=faults)
     hook, is_baked = hook_of(config, "leader"), bool(desired.image.digest)
     monitored_at, dropped = config.zone.monitored_at, config.fates.dropped
     placement = context.platform.place(desired_nodes(world.nodes, made=situation.targets))
@@ -100,6 +103,16 @@ def find_undecided(context: Context, desired: DesiredState, world: World) -> tup
     foreign = {member.host.name for member in world.members if member.node is None}
     items = (i for i in found.items if i.id not in provided or not foreign.isdisjoint(i.servers))
     return (*review(replace(found, items=(*items,)), config), *of_image)
+
+
+def _search_faults(context: Context, situation: Situation) -> tuple[Impact, ...] | None:
+    """Search the cloud for the target release's faults. A clone's drivers are only simulated."""
+    leader = situation.leader
+    if context.config.clone is not None or leader is None:
+        return None
+    read = partial(context.cloud.read_pool, leader)
+    running, target = leader.version or "0", situation.desired.image.version
+    return search_faults(read, running=running, target=target)
 
 
 def _describe_jobs(context: Context, situation: Situation) -> tuple[str, ...]:

@@ -2,8 +2,11 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
+from functools import partial
 
 import pytest
+from tests.cases import read_case
+from tests.fakes.cloud import FakeCloud
 from tests.fakes.desired import desired, image, rehearsed
 from tests.fakes.examiner import HOOK, VIP, sound
 from tests.fakes.hypervisors import software, survey_of
@@ -15,6 +18,7 @@ from onebaton.health import host_checks
 from onebaton.health.check import Diagnosis, DoctorInputs
 from onebaton.health.checkup import Checkup, Reading
 from onebaton.health.doctor import CHECKS, diagnose
+from onebaton.health.fault_search import Impact, search_faults
 from onebaton.model.facts import (
     ConfigChange,
     Examination,
@@ -60,6 +64,7 @@ class Patient(SeenZone):
     files: tuple[Finding, ...] | Unknown = ()
     rollback_obstacles: tuple[Finding, ...] | None = None
     certificate_days: float = 30.0
+    faults: tuple[Impact, ...] = ()
 
     def machine(self, name: str, **changes: object) -> None:
         """Change what is found on a machine."""
@@ -88,6 +93,7 @@ class Patient(SeenZone):
             survey=self.survey,
             stranded=self.stranded,
             files=self.files,
+            faults=self.faults,
             rollback_obstacles=self.rollback_obstacles,
             certificates={"z-a1": [served]},
         )
@@ -386,6 +392,14 @@ def surveyed(survey: CloudSurvey | Unknown, target: str = "6.10.5") -> Callable[
     return change
 
 
+def with_objects(cloud: FakeCloud) -> Callable[[Patient], None]:
+    def change(p: Patient) -> None:
+        p.faults = search_faults(partial(cloud.read_pool, None), running="6.10.0", target="7.4.0")
+
+    return change
+
+
+ACCESS_PORT = FakeCloud(objects=read_case("access-port-becomes-trunk/cloud.xml"))
 ESX = survey_of(DriverUser("host", "esx", frozenset({"vcenter"})))
 #: Check, fault, verdict, a part of the evidence, and the id of a finding that has its own.
 CASES = [
@@ -520,6 +534,8 @@ CASES = [
     ("node-packages", surveyed(survey_of(kvm1=Unknown("refused"))), U, "refused"),
     ("hypervisor-drivers", surveyed(survey_of(kvm1=software(node="6.8.0"))), W, "kvm1"),
     ("hypervisor-upgrade", full_hypervisor, B, "/usr", "host-not-ready"),
+    ("known-faults", with_objects(ACCESS_PORT), B, "tenant-blue"),
+    ("known-faults", with_objects(FakeCloud(unreadable=("network",))), U, "timed out"),
 ]  # fmt: skip
 
 

@@ -1,0 +1,74 @@
+"""The doctor's check of the target release's known faults."""
+
+from collections.abc import Collection, Iterable, Iterator
+from dataclasses import replace
+
+from onebaton.config.inventory import is_accepted
+from onebaton.health.check import DoctorInputs, check, seen
+from onebaton.health.fault_search import Impact, Matches
+from onebaton.health.faults import Fault
+from onebaton.model.finding import Finding, Verdict
+from onebaton.util.lists import name_some
+from onebaton.util.plural import plural
+
+_READ_AGAIN = "Check that the leader answers `onevnet list` and `onevm list`, then check again."
+
+
+@check("known-faults", because="such a fault harms VMs although the upgrade itself succeeds")
+def known_faults(case: DoctorInputs) -> Iterator[Finding]:
+    """This cloud is safe from the known faults of the target release."""
+    impacts, desired = case.checkup.faults, case.situation.desired
+    if impacts is None:
+        return
+    accepted = (*desired.cut.accepted.items, *case.dropped)
+    yield from judge_faults(impacts, desired.image.version, accepted=accepted)
+    yield seen(f"tested for {plural(len(impacts), 'fault')} that the running release lacks")
+
+
+def list_fault_warnings(case: DoctorInputs) -> tuple[str, ...]:
+    """List the faults that a plan warns of, each with its remedy."""
+    results = known_faults.evaluate(case)
+    return tuple(
+        f"{found.what} ({found.evidence}). {found.remedy}"
+        for found in results
+        if found.verdict is Verdict.WARNING
+    )
+
+
+def judge_faults(
+    impacts: Iterable[Impact], target: str, *, accepted: Collection[str] = ()
+) -> Iterator[Finding]:
+    """Yield a finding for each fault that affects the cloud, or may affect it."""
+    for impact in impacts:
+        fault = impact.fault
+        refuses = fault.refuses and not is_accepted(fault.loss, accepted)
+        if impact.affected:
+            found = _describe_affected(impact, target)
+            yield _make_refusal(found, fault, Verdict.BLOCKER) if refuses else found
+        elif impact.unknown is not None:
+            what = f"it is unknown whether the fault {fault.id} of {target} affects this cloud"
+            reason = impact.unknown.reason
+            found = Finding(fault.loss, what, reason, _READ_AGAIN, Verdict.WARNING, (fault.loss,))
+            yield _make_refusal(found, fault, Verdict.UNKNOWN) if refuses else found
+
+
+def _describe_affected(impact: Impact, target: str) -> Finding:
+    fault = impact.fault
+    evidence = "affects " + "; ".join(map(_name_objects, impact.affected))
+    if impact.unknown is not None:
+        evidence += f"; perhaps more, because {impact.unknown.reason}"
+    remedy = fault.remedy
+    if fault.fixed is not None:
+        remedy += f" Or upgrade to {fault.fixed} or later, which fixes the fault."
+    what = f"with OpenNebula {target}, {fault.effect}"
+    return Finding(fault.loss, what, f"{evidence}. Source: {fault.source}", remedy, Verdict.WARNING)
+
+
+def _name_objects(matches: Matches) -> str:
+    count = len(matches.ids)
+    return f"{plural(count, matches.selector.pool)}: {name_some(matches.names, total=count)}"
+
+
+def _make_refusal(found: Finding, fault: Fault, verdict: Verdict) -> Finding:
+    remedy = f"{found.remedy} To accept the fault: `onebaton rollout --accept-loss {fault.loss}`."
+    return replace(found, remedy=remedy, verdict=verdict, loss=fault.loss)

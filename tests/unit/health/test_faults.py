@@ -1,0 +1,306 @@
+"""The known faults of releases: their data, each condition, and the findings."""
+
+import re
+from functools import partial
+from pathlib import Path
+from xml.etree.ElementTree import Element
+
+import pytest
+from pydantic import ValidationError
+from tests.cases import read_case
+from tests.fakes.cloud import FakeCloud
+
+from onebaton.errors import UnavailableError
+from onebaton.health.compatibility import numbers_of
+from onebaton.health.evidence import LISTED
+from onebaton.health.fault_checks import judge_faults
+from onebaton.health.fault_search import search_faults
+from onebaton.health.faults import Fault, list_faults, list_new_faults, parse_faults
+from onebaton.model.finding import Finding, Verdict
+
+FAULTS = {fault.id: fault for fault in list_faults()}
+TRUNK = "fault:ovs-access-port-becomes-trunk"
+ACCESS_PORT = read_case("access-port-becomes-trunk/cloud.xml")
+
+
+def xml(tag: str, **children: object) -> str:
+    """An element. A dict is a nested element, and a list repeats one."""
+    inner = ""
+    for name, values in children.items():
+        for value in values if isinstance(values, list) else [values]:
+            inner += xml(name, **value) if isinstance(value, dict) else f"<{name}>{value}</{name}>"
+    return f"<{tag}>{inner}</{tag}>"
+
+
+def network(driver: str, **children: object) -> str:
+    return xml("VNET", **{"ID": 1, "NAME": "net", "VN_MAD": driver, "VLAN_ID": "", **children})
+
+
+def datastore(kind: int, driver: str, number: int = 0, **template: object) -> str:
+    return xml("DATASTORE", ID=number, NAME="store", TYPE=kind, TM_MAD=driver, TEMPLATE=template)
+
+
+def vm(number: int = 7, *, on: str = "qcow2", backups: object = "", **template: object) -> str:
+    history = {"HISTORY": {"TM_MAD": on}}
+    return xml(
+        "VM", ID=number, NAME="web", TEMPLATE=template, HISTORY_RECORDS=history, BACKUPS=backups
+    )
+
+
+def backed_up_on(driver: str, **settings: str) -> str:
+    return vm(DISK={"TM_MAD": driver}, backups={"BACKUP_CONFIG": settings, "BACKUP_IDS": {"ID": 3}})
+
+
+def filtered(driver: str, *rules: tuple[str, str]) -> str:
+    listed = [{"PROTOCOL": protocol, "RULE_TYPE": direction} for protocol, direction in rules]
+    return network("fw") + vm(NIC={"VN_MAD": driver}, SECURITY_GROUP_RULE=listed)
+
+
+def cloud_of(objects: str) -> FakeCloud:
+    return FakeCloud(objects=f"<CLOUD>{objects}</CLOUD>")
+
+
+def find(
+    cloud: FakeCloud, running: str = "6.10.0", target: str = "7.4.0", accepted: tuple[str, ...] = ()
+) -> list[Finding]:
+    impacts = search_faults(partial(cloud.read_pool, None), running=running, target=target)
+    return [*judge_faults(impacts, target, accepted=accepted)]
+
+
+ONE_SYSTEM = datastore(1, "qcow2")
+TWO_SYSTEMS = ONE_SYSTEM + datastore(1, "qcow2", 100)
+CEPH = datastore(0, "ceph") + datastore(3, "-", 101)
+LVM_BRIDGE = datastore(1, "fs_lvm_ssh", 100, BRIDGE_LIST="kvm1")
+DPDK = network("ovswitch", BRIDGE_TYPE="openvswitch_dpdk")
+SNAPSHOT = {"SNAPSHOT": {"SNAPSHOT_ID": 0}, "DISK": {"DRIVER": "qcow2"}}
+ACCESS_NIC = {"VN_MAD": "ovswitch", "VLAN_ID": 20}
+#: For each fault: the objects of clouds that it affects, and of similar ones that it does not.
+EXAMPLES = {
+    "ovs-access-port-becomes-trunk": (
+        [
+            network("ovswitch", VLAN_ID=20, USED_LEASES=0),
+            network("ovswitch_vxlan", VLAN_ID=20),
+            network("ovswitch", VLAN_ID=20, TEMPLATE={"VLAN_TAGGED_ID": ""}),
+            network("ovswitch", AR_POOL={"AR": {"VLAN_ID": 20}}),
+            network("bridge", AR_POOL={"AR": ACCESS_NIC}),
+            network("ovswitch") + vm(NIC=[{**ACCESS_NIC, "VLAN_TAGGED_ID": 20}, ACCESS_NIC]),
+        ],
+        [
+            network("ovswitch"),
+            network("802.1Q", VLAN_ID=20),
+            network("ovswitch", VLAN_ID=20, TEMPLATE={"VLAN_TAGGED_ID": 20}),
+            network("ovswitch", VLAN_ID=20, TEMPLATE={"CVLANS": "101,102"}),
+            network("ovswitch") + vm(NIC={**ACCESS_NIC, "VLAN_TAGGED_ID": 20}),
+            network("ovswitch") + vm(NIC=[{"VN_MAD": "ovswitch"}, {"VN_MAD": "fw", "VLAN_ID": 2}]),
+        ],
+    ),
+    "dpdk-socket-moves": (
+        [DPDK + vm(NIC={"BRIDGE_TYPE": "openvswitch_dpdk"})],
+        [DPDK + vm(NIC={"BRIDGE_TYPE": "openvswitch"})],
+    ),
+    "bridges-filter-vlans": (
+        [
+            network("802.1Q", TEMPLATE={"CVLANS": "101"}),
+            network("bridge", PHYDEV="eth1", TEMPLATE={"VLAN_TAGGED_ID": "10-20"}),
+        ],
+        [
+            network("802.1Q", VLAN_ID=20),
+            network("bridge", PHYDEV="", TEMPLATE={"VLAN_TAGGED_ID": "10-20"}),
+            network("ovswitch", PHYDEV="eth1", TEMPLATE={"VLAN_TAGGED_ID": "10-20"}),
+        ],
+    ),
+    "security-groups-filter-host": (
+        [filtered("fw", ("ALL", "INBOUND"), ("TCP", "OUTBOUND"))],
+        [
+            filtered("fw", ("TCP", "INBOUND"), ("ALL", "OUTBOUND")),
+            filtered("fw", ("all", "outbound")),
+            filtered("fw"),
+            filtered("bridge", ("TCP", "OUTBOUND")),
+        ],
+    ),
+    "storage-migration-loses-data": (
+        [TWO_SYSTEMS + vm(**SNAPSHOT)],
+        [
+            ONE_SYSTEM + vm(**SNAPSHOT),
+            TWO_SYSTEMS + vm(on="ceph", **SNAPSHOT),
+            TWO_SYSTEMS + vm(DISK={"DRIVER": "qcow2"}),
+        ],
+    ),
+    "storage-migration-removes-ovs-port": (
+        [TWO_SYSTEMS + network("ovswitch")],
+        [ONE_SYSTEM + network("ovswitch"), TWO_SYSTEMS + network("bridge")],
+    ),
+    "storage-migration-keeps-uefi-domain": (
+        [TWO_SYSTEMS + vm(OS={"FIRMWARE": "/usr/share/OVMF/OVMF_CODE.fd"})],
+        [TWO_SYSTEMS + vm(OS={"FIRMWARE": "BIOS"}), TWO_SYSTEMS + vm()],
+    ),
+    "lvm-bridge-list-moves": (
+        [LVM_BRIDGE + datastore(0, "fs_lvm_ssh")],
+        [
+            LVM_BRIDGE + datastore(0, "fs_lvm_ssh", BRIDGE_LIST="kvm1"),
+            datastore(1, "fs_lvm", 100) + datastore(0, "fs_lvm"),
+        ],
+    ),
+    "ceph-backup-without-snapshot": (
+        [CEPH + backed_up_on("ceph"), CEPH + backed_up_on("ceph", MODE="FULL")],
+        [
+            CEPH + backed_up_on("ceph", MODE="INCREMENT"),
+            CEPH + backed_up_on("qcow2", MODE="FULL"),
+            CEPH + vm(DISK={"TM_MAD": "ceph"}),
+        ],
+    ),
+    "ceph-backup-ignores-freeze": (
+        [CEPH + backed_up_on("ceph", FS_FREEZE="AGENT")],
+        [
+            CEPH + backed_up_on("ceph", FS_FREEZE="NONE"),
+            CEPH + backed_up_on("qcow2", FS_FREEZE="AGENT"),
+        ],
+    ),
+    "backup-bridge-list-separator": (
+        [datastore(3, "-", BRIDGE_LIST="kvm1,kvm2")],
+        [datastore(3, "-", BRIDGE_LIST="kvm1 kvm2"), datastore(3, "-")],
+    ),
+    "veeam-needs-onebex": ([datastore(3, "-", VEEAM_DS="yes")], [datastore(3, "-")]),
+    "onegate-rejects-old-guests": ([vm(CONTEXT={"TOKEN": "YES"})], [vm(CONTEXT={"TOKEN": "NO"})]),
+}
+
+
+def is_reported(fault: Fault, objects: str) -> bool:
+    return fault.loss in {found.id for found in find(cloud_of(objects), target=fault.first)}
+
+
+@pytest.mark.parametrize("fault", list_faults(), ids=FAULTS)
+def test_a_condition_tells_affected_clouds_from_similar_ones(fault):
+    affected, spared = EXAMPLES[fault.id]
+    assert {is_reported(fault, objects) for objects in affected} == {True}
+    assert {is_reported(fault, objects) for objects in spared} == {False}
+
+
+def test_ids_are_unique_and_none_was_renamed():
+    assert [fault.id for fault in list_faults()] == [*EXAMPLES]
+
+
+@pytest.mark.parametrize("fault", list_faults(), ids=FAULTS)
+def test_an_entry_is_well_formed(fault):
+    assert re.fullmatch(r"[a-z0-9]+(-[a-z0-9]+)+", fault.id)
+    assert re.fullmatch(r"\d+\.\d+\.\d+", fault.first)
+    if fault.fixed is not None:
+        assert re.fullmatch(r"\d+\.\d+\.\d+", fault.fixed)
+        assert numbers_of(fault.first) < numbers_of(fault.fixed)
+    assert not fault.effect.endswith(".")
+    assert fault.remedy.endswith(".")
+    assert fault.verified.endswith(".")
+    assert fault.source
+    for selector in (*fault.provided, *fault.affects):
+        assert selector.has
+        for paths, pattern in (*selector.has.items(), *selector.lacks.items()):
+            assert not re.fullmatch(pattern, ""), "oned writes empty elements for unset values"
+            # A malformed path raises an error.
+            assert {Element("A").find(path) for path in paths.split(" | ")} == {None}
+
+
+def test_the_manual_lists_each_fault_with_its_releases():
+    page = (Path(__file__).parents[3] / "docs/health.md").read_text()
+    for fault in list_faults():
+        result = "refusal" if fault.refuses else "warning"
+        assert f"| `{fault.id}` | {fault.first} | {fault.fixed or 'none'} | {result} |" in page
+
+
+ENTRY = """
+[[fault]]
+id = "a-b"
+first = "7.0.0"
+refuses = true
+effect = "e"
+remedy = "R."
+source = "s"
+verified = "V."
+affects = [{ pool = "host", has = { VM_MAD = "lxc" } }]
+"""
+
+
+@pytest.mark.parametrize(
+    ("right", "wrong"),
+    [('"host"', '"hosts"'), ("has =", "lack = {}, has ="), ('source = "s"', ""), ("first", "from")],
+)
+def test_a_mistake_in_an_entry_is_an_error(right, wrong):
+    assert parse_faults(ENTRY)[0].affects[0].pool == "host"
+    with pytest.raises(ValidationError):
+        parse_faults(ENTRY.replace(right, wrong))
+
+
+def test_an_access_port_is_refused_with_its_network_and_the_fixing_release():
+    (found,) = find(FakeCloud(objects=ACCESS_PORT))
+    assert (found.id, found.verdict, found.loss) == (TRUNK, Verdict.BLOCKER, TRUNK)
+    assert "1 network: tenant-blue (3)" in found.evidence
+    assert "7.4.1" in found.remedy
+
+
+def test_an_accepted_fault_is_a_warning():
+    (found,) = find(FakeCloud(objects=ACCESS_PORT), accepted=(TRUNK,))
+    assert (found.verdict, found.loss) == (Verdict.WARNING, "")
+
+
+@pytest.mark.parametrize(
+    ("running", "target", "is_new"),
+    [
+        ("6.10.0", "7.4.0", True),
+        ("7.2.1", "7.2.2", True),
+        ("6.10.0", "7.2.1", False),
+        ("6.10.0", "7.4.1", False),
+        ("7.2.2", "7.4.0", False),
+        ("7.4.0", "7.4.0", False),
+    ],
+)
+def test_only_a_fault_that_the_target_adds_is_new(running, target, is_new):
+    assert (TRUNK in {fault.loss for fault in list_new_faults(running, target)}) is is_new
+
+
+def test_nothing_is_read_without_a_new_fault():
+    cloud = FakeCloud(objects=ACCESS_PORT)
+    assert (find(cloud, running="7.4.0"), cloud.pools_read) == ([], [])
+
+
+def test_an_ordinary_cloud_has_no_finding_and_its_vms_are_not_read():
+    stores = datastore(1, "ssh") + datastore(0, "ssh", 1) + datastore(3, "-", 100)
+    cloud = cloud_of(stores + network("bridge") + vm(**SNAPSHOT))
+    assert find(cloud) == []
+    assert "VM" not in cloud.pools_read
+
+
+def test_many_objects_are_counted_once_and_only_some_are_named():
+    vms = "".join(vm(number, NIC=ACCESS_NIC) for number in (*range(300), 299))
+    cloud = cloud_of(network("ovswitch", VLAN_ID=20) + TWO_SYSTEMS + vms)
+    found = find(cloud)[0]
+    assert "1 network: net (1); 300 VMs: web (0), " in found.evidence
+    assert f"and {300 - LISTED} more" in found.evidence
+    assert cloud.pools_read.count("VM") == 1
+
+
+def test_an_unread_pool_is_unknown_for_a_fault_that_refuses_and_a_warning_for_others():
+    verdicts = {found.id: found.verdict for found in find(FakeCloud(unreadable=("network",)))}
+    assert verdicts.pop(TRUNK) is Verdict.UNKNOWN
+    assert {*verdicts.values()} == {Verdict.WARNING}
+
+
+def test_an_accepted_fault_needs_no_answer():
+    found = find(FakeCloud(unreadable=("network",)), accepted=(TRUNK,))
+    assert {one.verdict for one in found} == {Verdict.WARNING}
+
+
+def test_a_pool_that_breaks_off_is_not_taken_for_complete():
+    cloud = cloud_of(network("ovswitch") + vm())
+
+    def read(pool):
+        yield from cloud.read_pool(None, pool)
+        if pool == "VM":
+            raise UnavailableError("timed out")
+
+    (found,) = judge_faults(search_faults(read, running="7.2.0", target="7.4.0"), "7.4.0")
+    assert (found.id, found.verdict) == (TRUNK, Verdict.UNKNOWN)
+
+
+def test_what_was_found_refuses_although_another_pool_is_unread():
+    (found,) = find(FakeCloud(objects=ACCESS_PORT, unreadable=("VM",)))
+    assert found.verdict is Verdict.BLOCKER
+    assert "timed out" in found.evidence
