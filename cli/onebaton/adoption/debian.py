@@ -60,8 +60,7 @@ MACHINE_STATE = (
         systemd/*.wants systemd/*.requires ssl/certs/ca-certificates.crt ssl/certs/java
         ssl/certs/????????.[0-9] ca-certificates.conf pki/ca-trust/extracted udev/hwdb.bin
         mysql/debian.cnf mysql/my.cnf dpkg/origins/default fonts/conf.d xml sgml apparmor.d/local
-        python3*/debian_config console-setup one onecfg.conf onebaton *onebaton*
-        systemd/system/opennebula.service""",
+        python3*/debian_config console-setup one onecfg.conf onebaton *onebaton*""",
     ),
     *_below("/usr/lib/one", "*/node_modules sunstone/public/dist/main.js"),
     *_below("/usr/local", "man share/applications"),
@@ -74,6 +73,11 @@ MACHINE_STATE = (
     *_below("/var/spool/cron", "atjobs atspool"),
 )
 is_machine_state = _matcher(*MACHINE_STATE)
+
+#: A file here replaces the whole unit of that name, whatever a release changes in it.
+is_opennebula_unit_file: Callable[[str], object] = re.compile(
+    r"/etc/systemd/system/opennebula[^/]*\.(service|timer|socket)"
+).fullmatch
 
 #: Written by the installer or the platform of every machine. New nodes have their own.
 is_platform_file = _matcher(

@@ -13,15 +13,18 @@ from onebaton.adoption.scan import Entry, Scan
 from onebaton.adoption.software import SERVES_A_BRIDGE, Software
 from onebaton.config.inventory import can_move, is_below
 from onebaton.node.config.carried import debian_path, is_link_directory
+from onebaton.node.inspection.listening import OPENNEBULA_UNITS
 from onebaton.util.lists import grouped
 
 #: Size limits for proposing a file for git, and for a copy through memory.
 BAKED_BYTES, CARRIED_BYTES = 1 << 20, 16 << 20
-#: Links that packages create: to a CA certificate, the alias of a unit, and OpenNebula's gems.
+#: Links that packages create: to a CA certificate, the alias of a unit, and OpenNebula's gems. The
+#: last is the mask of ``oned``, which onebaton sets and removes.
 _GENERATED_LINK = re.compile(
     r"/etc/ssl/certs/[^/]+ /usr/(local/)?share/ca-certificates/.*"
     r"|/etc/systemd/(system|user)/[^/]+ (/usr)?/lib/systemd/.*"
     r"|/usr/share/one/gems \S*gems-dist/?"
+    r"|/etc/systemd/system/opennebula\.service (\.\./\.\./\.\.)?/dev/null"
 )
 _PATCHED = "your copy would replace the new release's: apply your patch with image.scripts"
 
@@ -121,7 +124,19 @@ class Files:
             item = replace(item, what=f"link to {first.target}", fate="declared", entry=entry)
         elif self._is_plain(entries):
             item = replace(item, fate="baked")
+        if debian.is_opennebula_unit_file(group) and first.target != "/dev/null":
+            return self._decide_unit_file(item)
         return self._with_doubts(item, entries, is_changed=is_changed)
+
+    def _decide_unit_file(self, item: Item) -> Item:
+        """Ask about a whole unit file, which would hide the unit of each later release."""
+        unit = item.id.rpartition("/")[2]
+        places = (f"/lib/systemd/system/{unit}", f"/usr/lib/systemd/system/{unit}")
+        remedy = f"move your changes into a drop-in, such as {item.id}.d/local.conf"
+        if unit in OPENNEBULA_UNITS or any(place in self.scan.owners for place in places):
+            doubt = f"it would replace the new release's unit: {remedy}"
+            return replace(item, fate="dropped", doubt=doubt, entry=None)
+        return replace(item, doubt=f"if a release of OpenNebula has a unit of this name, {remedy}")
 
     def _drop_if_machines_own(self, item: Item) -> Item | None:
         """Drop what belongs to the platform or the hypervisor; ask if it changes behaviour."""

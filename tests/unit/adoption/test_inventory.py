@@ -4,6 +4,7 @@ import pytest
 from tests.cases import read_case
 from tests.fakes.cluster_config import cluster_config
 
+from onebaton.adoption.debian import is_machine_state
 from onebaton.adoption.interpreters import fit_to_system
 from onebaton.adoption.inventory import Inventory, compare, find_items, review
 from onebaton.adoption.needs import parse_needs
@@ -120,6 +121,37 @@ def test_platform_files_that_change_behaviour_are_not_dropped_silently(machine):
     fates = machine.fates
     assert fates["/etc/hosts.allow"] == fates["/etc/udev/rules.d/99-disks.rules"] == "dropped?"
     assert fates["/etc/netplan"] == "dropped"
+
+
+@pytest.mark.parametrize(
+    ("name", "fate"),
+    [
+        ("opennebula.service", "dropped?"),
+        ("opennebula-gate.service", "dropped?"),
+        ("opennebula-prometheus.service", "dropped?"),
+        ("opennebula-showback.timer", "dropped?"),
+        ("opennebula-billing.service", "baked?"),
+        ("opennebula.service.d/proxy.conf", "baked"),
+    ],
+)
+def test_a_whole_unit_file_of_opennebula_is_a_decision(machine, name, fate):
+    path = f"/etc/systemd/system/{name}"
+    machine.package("opennebula-prometheus", "/lib/systemd/system/opennebula-prometheus.service")
+    machine.file(path)
+    assert not is_machine_state(path)
+    assert machine.fates[path] == fate
+
+
+@pytest.mark.parametrize(
+    ("target", "fate"), [("/dev/null", None), ("/opt/one.service", "dropped?")]
+)
+def test_a_link_in_place_of_the_unit_of_oned_is_a_decision_unless_it_is_a_mask(
+    machine, target, fate
+):
+    path = "/etc/systemd/system/opennebula.service"
+    machine.add("file", "l", "777", "root:root", "9", path)
+    machine.add("target", target)
+    assert machine.fates.get(path) == fate
 
 
 def test_a_logo_of_fireedge_is_kept(machine):
