@@ -1,9 +1,21 @@
 # shellcheck shell=bash
 # Point the vendor's Prometheus and Alertmanager on this server at the zone's current servers.
 : "${zone_id:?}" "${peers?}"  # addresses of the other servers, separated by blanks
+source ../node/access/errors.sh
+source ../node/config/checkers.sh
+
+# A service that runs is left alone if it would not start again.
+require_valid() {
+  local file program
+  for file; do
+    program=$(rejecting_program "$file")
+    [ -z "$program" ] || fail invalid-file "\`$program $file\` fails on {host}" "Correct that file."
+  done
+}
 
 conf=/etc/one/prometheus/prometheus.yml
 if systemctl is-enabled --quiet opennebula-prometheus.service 2>/dev/null; then
+  require_valid $conf "${conf%/*}/rules.yml"
   before=$(cksum < $conf)
   started=$(mktemp)
   trap 'rm -f "$started"' EXIT
@@ -26,6 +38,7 @@ for peer in $peers; do command+=" --cluster.peer=$peer:9094"; done
 text=$(printf '[Service]\nExecStart=\nExecStart=%s\n' "$command")
 file=/etc/systemd/system/$unit.d/zz-onebaton-peers.conf
 if [ "$text" != "$(cat $file 2>/dev/null)" ]; then
+  require_valid /etc/one/alertmanager/alertmanager.yml
   mkdir -p "${file%/*}"
   echo "$text" > $file
   systemctl daemon-reload
