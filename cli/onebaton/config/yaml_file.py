@@ -327,6 +327,36 @@ def find_syntax_error(text: str) -> tuple[int, str] | None:
     return None
 
 
+class Pairs(tuple[tuple[str, "Tree"], ...]):
+    """The keys and values of a mapping, in which a key may be repeated."""
+
+    __slots__ = ()
+
+
+#: Any YAML, with each scalar as its text.
+Tree = str | list["Tree"] | Pairs
+
+
+def read_tree(text: str) -> Tree | None:
+    """Parse the first document of another program's YAML; ``None`` if it is not valid."""
+    yaml = YAML(typ="safe", pure=True)
+    yaml.composer.warn_double_anchors = False  # the warning would quote the file
+    try:
+        # Ruby accepts a tab after a colon or a value, and this parser does not.
+        root = next(yaml.compose_all(re.sub(r"(?<=\S)[ \t]*\t", " ", text)), None)
+        return Pairs() if root is None else _as_tree(root)
+    except (YAMLError, RecursionError):
+        return None
+
+
+def _as_tree(node: Node) -> Tree:
+    if isinstance(node, MappingNode):
+        return Pairs((str(_as_tree(key)), _as_tree(value)) for key, value in node.value)
+    if isinstance(node, SequenceNode):
+        return [_as_tree(entry) for entry in node.value]
+    return str(node.value)
+
+
 def is_same_yaml(one: str, other: str) -> bool:
     """Whether two valid texts differ only in their layout."""
     try:

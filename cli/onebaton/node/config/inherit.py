@@ -13,7 +13,7 @@ from onebaton.model.losses import offer_losses
 from onebaton.model.node import SshTarget
 from onebaton.node.access.answers import parse_or_raise
 from onebaton.node.access.archives import TIMEOUT_S, read_archive
-from onebaton.node.config import configuration, inherited, onecfg
+from onebaton.node.config import configuration, inherited, onecfg, onecfg_review
 from onebaton.node.config.configuration import Edited, Files, pack_files, read_edited, read_files
 from onebaton.node.config.declared import mount
 from onebaton.node.config.edits import NodeEdits, has_edits_of
@@ -180,12 +180,17 @@ class NodeChanges(NodeEdits):
             stdin=pack_files(onecfg.make_copies(whole, edited, migrated)),
             timeout_s=ONECFG_TIMEOUT_S,
         )
-        rebased, notes = onecfg.rebase(edited, migrated, read_files(results), fresh)
-        for note in notes:
+        review = onecfg_review.review(edited, migrated, read_files(results), fresh)
+        for note in review.notes:
             if note not in self.warned:
                 self.warned.add(note)
                 self.reporter.warn(str(note))
-        return rebased
+        onecfg_review.refuse_losses(review, source.name, version, accepted)
+        script, archive = shell.script("node/config/check_migrated.sh"), pack_files(review.files)
+        what = "checking the migrated configuration files"
+        rejected = read_archive(self.ssh, target, script, what, stdin=archive)
+        onecfg_review.refuse_invalid(review, rejected.decode())
+        return review.edited
 
     def _mount(
         self, lines: Sequence[str], targets: Sequence[SshTarget], accepted: Collection[str]

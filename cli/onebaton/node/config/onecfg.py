@@ -3,7 +3,8 @@
 A line merge cannot follow a setting that was renamed, or moved to another file. So ``onecfg`` of
 the new image migrates two copies of the old configuration: as it was packaged, and as it was
 edited. The difference between the two results is the operator's change in terms of the new release.
-:func:`onebaton.node.config.configuration.inherit` applies it to the files of the image.
+:func:`onebaton.node.config.configuration.inherit` applies it to the files of the image, and
+``onecfg_review.py`` checks the result.
 """
 
 import re
@@ -28,9 +29,9 @@ find -H etc/one var/lib/one/remotes/etc -type f ! -name '*.onebaton-*' -print0 2
   tar -c -f - --hard-dereference --null -T - || [ "${PIPESTATUS[1]}" = 0 ]"""
 _VERSION = "var/lib/one/remotes/VERSION"
 _STOCK, _EDITED = "stock/", "edited/"
-_ENTRY = re.compile(r"^- name: *'?/([^'\n]+)'?\n +class:", re.MULTILINE)
+_ENTRY = re.compile(r"^- name: *'?/([^'\n]+)'?\n +class: *(\S+)", re.MULTILINE)
 #: ``onecfg`` moves only some settings of this file (docs/opennebula.md, "Configuration files").
-_SCHEDULER, _RANK = "etc/one/sched.conf", "etc/one/schedulers/rank.conf"
+SCHEDULER, RANK = "etc/one/sched.conf", "etc/one/schedulers/rank.conf"
 _UNITED = (
     "its package was not found, so its lists of drivers have yours and all of the new release, "
     "even one that you had removed"
@@ -41,15 +42,22 @@ def version_of(image: Files) -> str:
     return "".join(image.get(_VERSION, File(b"")).text.split()[-1:])
 
 
+def find_class(name: str, image: Files) -> str:
+    """Look up how ``onecfg`` reads a file, such as ``Yaml``; empty if it does not know the file."""
+    for pattern, kind in _ENTRY.findall(image.get(FILE_LIST, File(b"")).text):
+        if fnmatchcase(name, pattern.replace("**/", "")):
+            return str(kind)
+    return ""
+
+
 def list_migrated(edited: Edited, image: Files, accepted: Collection[str] = ()) -> frozenset[str]:
     is_upgrade = () < version_key(edited.version) < version_key(version_of(image))
     if not is_upgrade or FILE_LIST not in image:
         return frozenset()
-    patterns = [name.replace("**/", "") for name in _ENTRY.findall(image[FILE_LIST].text)]
     return frozenset(
         name
         for name in edited.present.keys() & edited.digests.keys()
-        if any(fnmatchcase(name, pattern) for pattern in patterns)
+        if find_class(name, image)
         and not edited.present[name].link
         and place_in(image, name) == name
         and not is_accepted(f"/{name}", accepted)
@@ -79,6 +87,15 @@ def _without_server_id(file: File) -> File:
     return file.with_text(re.sub(r"(?m)^([^#\n]*\bSERVER_ID\s*=\s*\"?)\d+", r"\g<1>-1", file.text))
 
 
+def split_results(results: Files) -> tuple[dict[str, File], dict[str, File]]:
+    """Split the output of ``onecfg.sh`` into the packaged and the edited copy."""
+
+    def below(prefix: str) -> dict[str, File]:
+        return {n.removeprefix(prefix): file for n, file in results.items() if n.startswith(prefix)}
+
+    return below(_STOCK), below(_EDITED)
+
+
 def rebase(
     edited: Edited, migrated: Collection[str], results: Files, image: Files
 ) -> tuple[Edited, tuple[ConfigChange, ...]]:
@@ -91,15 +108,13 @@ def rebase(
     """
     if "failed" in results:
         raise _explain(results["failed"].text, migrated)
-    stock, own = (
-        {name.removeprefix(prefix): f for name, f in results.items() if name.startswith(prefix)}
-        for prefix in (_STOCK, _EDITED)
-    )
+    stock, own = split_results(results)
     notes = []
     for name in sorted(set(migrated) - own.keys() - {*FOR_MIGRATORS}):
         what = "the release has no such file; onecfg moved the settings that it still has"
-        if name == _SCHEDULER and name in edited.originals and _RANK in own:
-            own[_RANK] = _move_policies(edited.originals[name], edited.present[name], own[_RANK])
+        if name == SCHEDULER and RANK in own:
+            original = edited.originals.get(name, own[RANK])
+            own[RANK] = _move_policies(original, edited.present[name], own[RANK])
         notes.append(ConfigChange(f"/{name}", what))
     for name in sorted({*STATEMENT_FILES} & {*migrated} & own.keys() & image.keys()):
         if name in edited.originals:
@@ -152,13 +167,13 @@ def _unite_lists(name: str, own: File, fresh: File) -> File:
 
 
 def _move_policies(original: File, present: File, rank: File) -> File:
-    names = {entry.name for entry in oned_conf.parse(rank.text, file=_RANK)} - {"LOG"}
+    names = {entry.name for entry in oned_conf.parse(rank.text, file=RANK)} - {"LOG"}
 
     def shared(file: File) -> str:
-        statements = oned_conf.parse(file.text, file=_SCHEDULER)
+        statements = oned_conf.parse(file.text, file=SCHEDULER)
         return "\n".join(file.text[s.start : s.end] for s in statements if s.name in names)
 
-    merged = oned_conf.carry_over(shared(original), shared(present), rank.text, file=_RANK)
+    merged = oned_conf.carry_over(shared(original), shared(present), rank.text, file=RANK)
     return rank.with_text(merged.text)
 
 
