@@ -27,6 +27,7 @@ from onebaton.model.zone import version_key
 from onebaton.node.access.names import ServerNames
 from onebaton.node.access.ssh import Ssh
 from onebaton.node.config.edits import read_edits
+from onebaton.node.config.hardware import declare_hardware
 from onebaton.node.config.overlay.directory import read_overlay, write_overlay
 from onebaton.node.config.overlay.fetch import (
     ServerFiles,
@@ -106,7 +107,7 @@ def adopt_zone(
             _require_free(directory, entries)
         reporter.progress("reading OpenNebula's configuration and hooks")
         _write_changes(draft, ssh, found, changes, password)
-        _copy_key(draft, ssh, found.host, base, force=force)
+        copy_key(draft, ssh, found.host, base, force=force)
         baked = fetch_baked(ssh, found.hosts, found.inventory.items, entries, directory)
     write_new(out, draft.text, force=force)
     module = write_module(out.with_name("module")) if platform == "module" else None
@@ -127,6 +128,7 @@ def _write_changes(
     except OnebatonError as error:
         draft.notes.append(f"the configuration was not written to {directory}: {error.summary}")
         return
+    overlay = declare_hardware(overlay, servers[0].edited, draft.version)
     write_overlay(directory, before, overlay)
     draft.settings["configuration"] = {"directory": directory.name}
     draft.notes.append(f"wrote your changes of {plural(len(overlay), 'file')} to {directory}")
@@ -144,7 +146,7 @@ def _require_free(directory: Path, entries: list[str]) -> None:
         )
 
 
-def _copy_key(draft: Draft, ssh: Ssh, host: SshTarget, base: Path, *, force: bool) -> None:
+def copy_key(draft: Draft, ssh: Ssh, host: SshTarget, base: Path, *, force: bool) -> None:
     """Save the repository's key beside the file, unless one exists."""
     if not draft.key or ((base / "opennebula.asc").exists() and not force):
         return

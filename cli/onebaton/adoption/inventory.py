@@ -66,7 +66,7 @@ def take(
             return items, []
         kept = {item.id for item in items if item.fate != "dropped" or item.doubt or item.package}
         paths = (entry.path for entry in machine.entries if debian_path(entry.path) in kept)
-        return items, [*parse_needs(host.name, scan_needs(ssh, host, paths), machine)]
+        return items, [*parse_needs(host.name, scan_needs(ssh, host, paths, database), machine)]
 
     answers = query_each(hosts, read)
     found = {name: answer for name, answer in answers.items() if not isinstance(answer, Unknown)}

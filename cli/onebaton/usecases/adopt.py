@@ -27,15 +27,11 @@ def adopt(
     access: Access, out: Path, platform: str | None, version: str | None, *, force: bool
 ) -> Iterator[str]:
     """Write the files; yields the summary."""
-    _require_bakeable(version)
+    require_bakeable(version)
     if out.exists() and not force:
         raise UsageError(f"{out} exists already", resolution="Name another file, or add --force.")
-    key = access.ssh_key.expanduser()
-    for option, path in (("--password-file", access.password_file), ("--ssh-key", key)):
-        if not path.is_file():
-            raise UsageError(f"{option}: there is no file {path}", resolution="Name another one.")
-    access = replace(access, endpoint=endpoint_of(access.endpoint), ssh_key=key)
-    ignored = ignore_private_files(out, [access.password_file, key])
+    access = check_access(access)
+    ignored = ignore_private_files(out, [access.password_file, access.ssh_key])
     with open_reporter() as reporter:
         adopted = adopt_zone(access, out, platform, version, reporter, force=force)
     draft = adopted.draft
@@ -60,7 +56,16 @@ def adopt(
     yield from (f"  onebaton {command}{named}" for command in commands)
 
 
-def _require_bakeable(version: str | None) -> None:
+def check_access(access: Access) -> Access:
+    """Returns it with the API's URL, and with the key's whole path."""
+    key = access.ssh_key.expanduser()
+    for option, path in (("--password-file", access.password_file), ("--ssh-key", key)):
+        if not path.is_file():
+            raise UsageError(f"{option}: there is no file {path}", resolution="Name another one.")
+    return replace(access, endpoint=endpoint_of(access.endpoint), ssh_key=key)
+
+
+def require_bakeable(version: str | None) -> None:
     if version is None:
         return
     if not is_series(version) and (problem := find_problem(version, Version)):

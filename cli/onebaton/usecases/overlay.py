@@ -10,6 +10,7 @@ from onebaton.model.finding import Finding
 from onebaton.model.image import Image
 from onebaton.model.world import Member, World
 from onebaton.node.config.configuration import Files, read_files
+from onebaton.node.config.hardware import declare_hardware
 from onebaton.node.config.overlay import directory
 from onebaton.node.config.overlay.fetch import (
     ServerFiles,
@@ -57,8 +58,9 @@ def find_conflicts(
     context: Context, image: Image, servers: Sequence[ServerFiles]
 ) -> Iterator[Finding]:
     overlay, fresh = context.definitions.wanted.overlay, read_image_files(context, image)
+    accepted, is_clone = context.accepted.items, context.config.clone is not None
     for server in servers if fresh else ():
-        merge = Merge(overlay, server.name, server.edited, fresh, context.accepted.items)
+        merge = Merge(overlay, server.name, server.edited, fresh, accepted, is_clone)
         yield from merge.find_conflicts()
 
 
@@ -81,7 +83,10 @@ def fetch_overlay(context: Context, world: World, scanner: SecretScanner) -> Non
         return
     place = Path(settings.directory)
     before = directory.read_overlay(settings) if place.exists() else {}
-    after, warnings = add_edits(context, before, read_servers(context, world), scanner)
+    servers = read_servers(context, world)
+    after, warnings = add_edits(context, before, servers, scanner)
+    for server in servers[:1]:
+        after = declare_hardware(after, server.edited, context.config.image.version)
     for path in directory.write_overlay(place, before, after):
         context.reporter.note(f"{'wrote' if path.exists() else 'removed'} {path}")
     for advice in advise_review(place / name for name in list_fetched_scripts(before, after)):

@@ -13,7 +13,7 @@ from onebaton.model.losses import offer_losses
 from onebaton.model.node import SshTarget
 from onebaton.node.access.answers import parse_or_raise
 from onebaton.node.access.archives import TIMEOUT_S, read_archive
-from onebaton.node.config import configuration, inherited, onecfg, onecfg_review
+from onebaton.node.config import configuration, hardware, inherited, onecfg, onecfg_review
 from onebaton.node.config.configuration import Edited, Files, pack_files, read_edited, read_files
 from onebaton.node.config.declared import mount
 from onebaton.node.config.edits import NodeEdits, has_edits_of
@@ -30,6 +30,10 @@ class NodeSources:
     def find_overlay(self, _host: SshTarget, /) -> Overlay | None:
         """``None`` if the node is to have that of its source."""
         return None
+
+    def list_wanted(self) -> Overlay:
+        """The files of ``configuration.directory`` as they are now."""
+        return {}
 
     def list_provided(self) -> Collection[str]:
         """The items of the inventory that nodes have from their own definitions."""
@@ -53,7 +57,8 @@ class NodeChanges(NodeEdits):
         fresh = parse_or_raise(host.name, lambda: read_files(image))
         migrated = onecfg.list_migrated(edited, fresh)
         changes = configuration.inherit(edited, fresh).changes
-        return tuple(onecfg.preview(change, migrated) for change in changes)
+        kept = hardware.describe_kept(self.sources.list_wanted(), edited, onecfg.version_of(fresh))
+        return (*(onecfg.preview(change, migrated) for change in changes), *kept)
 
     def inherit_configuration(
         self, source: SshTarget, targets: Sequence[SshTarget], *, accepted: Collection[str]
@@ -98,12 +103,13 @@ class NodeChanges(NodeEdits):
             return
         fresh = parse_or_raise(names, lambda: read_files(image))
         overlay = Applied.of(edited).overlay if overlay is None else overlay
-        merge = Merge(overlay, origin, edited, fresh, accepted)
+        merge = Merge(overlay, origin, edited, fresh, accepted, self.config.clone is not None)
         # A node that only takes the place of another gets the edits as they are.
         if overlay != merge.applied.overlay:
             refuse_if_any(
                 self.config.zone.name, [*merge.find_conflicts()], retry_command="onebaton plan"
             )
+        defaults = hardware.list_undeclared(overlay, edited, onecfg.version_of(fresh))
         if source is not None:
             edited = self._migrate(edited, fresh, source, targets[0], accepted)
         found = configuration.inherit(edited, fresh, accepted)
@@ -117,6 +123,7 @@ class NodeChanges(NodeEdits):
             )
         vip = self.config.zone.vips[0].address
         files = configuration.move_services(found.files, edited.addresses, vip)
+        files = hardware.keep_hardware(files, fresh, defaults)
         files = merge.apply(files, self.sources.reveal)
         removed = [name for name in found.removed if name not in files]
         written = on_all(targets, lambda target: self._update(target, files, removed, fresh))

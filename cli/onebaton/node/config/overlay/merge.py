@@ -29,13 +29,17 @@ from onebaton.node.config.overlay.syntax import REFERENCE, Key, Reveal, Values
 
 @dataclass(frozen=True)
 class Merge:
-    """``edited`` is from the server ``origin``, and ``fresh`` has the files of the new image."""
+    """``edited`` is from the server ``origin``, and ``fresh`` has the files of the new image.
+
+    :param is_clone: the repository always wins there, and files that the image lacks are left out.
+    """
 
     overlay: Overlay
     origin: str
     edited: Edited
     fresh: Files
     accepted: Collection[str] = ()
+    is_clone: bool = False
 
     @cached_property
     def applied(self) -> Applied:
@@ -53,7 +57,7 @@ class Merge:
     def find_conflicts(self) -> Iterator[Finding]:
         for one in self._files:
             path = f"/{one.name}"
-            if one.is_obsolete and one.list_news():
+            if one.is_obsolete and one.list_news() and not self.is_clone:
                 yield Finding(
                     "configuration-obsolete",
                     f"the new image has no {path}",
@@ -121,7 +125,8 @@ class _FileMerge:
         return [key for key in self.wanted if self._is_changed(key) and not self._is_present(key)]
 
     def list_conflicts(self) -> list[Key]:
-        if self.is_obsolete or is_accepted(f"edit:/{self.name}", self._merge.accepted):
+        merge = self._merge
+        if self.is_obsolete or merge.is_clone or is_accepted(f"edit:/{self.name}", merge.accepted):
             return []
         return [*filter(self._is_conflict, self.targets)]
 
