@@ -45,7 +45,7 @@ PRODUCTION_FILE = "production.json"
 #: password. Carried files and mounts would expose production's keys and storage.
 NOT_INHERITED: Mapping[str, bool | set[str]] = {
     **dict.fromkeys(("clones", "clone", "stages", "notify", "seed", "plans", "backup"), True),
-    **dict.fromkeys(("inventory", "configuration", "verify", "hypervisors"), True),
+    **dict.fromkeys(("inventory", "verify", "hypervisors"), True),
     "image": {"channel"},
     "database": {"password"},
     "platform": {"clones", "instance_profile", "interfaces", "shares"},
@@ -133,6 +133,10 @@ def derive_config(
         # A master without slaves calls no other zone, and keeps the id that ACLs and VDCs name.
         data["zone"]["federation"] = {"role": "master"}
     data["zone"]["credentials"]["password"] = {"file": str(directory / PASSWORD_FILE)}
+    if (section := production.configuration) is not None:
+        # The other secrets are only named: a clone leaves out each setting that refers to one.
+        for path in section.secret_files:
+            del data["configuration"]["secrets"][path]
     data["image"]["version"] = clone.version
     data["image"]["repository"].pop("login", None)
     data["network"] = {
@@ -149,6 +153,7 @@ def derive_config(
         "images": production.state,
         "fence": production.clones.fence if production.clones is not None else "platform",
         "apart_from": [str(production.network.subnet)],
+        "vips": [vip.address for vip in production.zone.vips],
     }
     if isinstance(platform, PodmanConfig):
         kept = ("kind", "memory_mib", *(HOST_SETTINGS if clone.router else ()))
@@ -280,6 +285,8 @@ class CloneBuilder:
         begin = ctx.clock.monotonic()
         self.nodes.seed(source, host, timeout_s=ctx.timeouts.seed_s)
         self.watch.since(begin, f"copied from {describe_source(source)}, without locks")
+        # There is nothing to inherit, but this applies configuration.directory.
+        ctx.frontends.configuration.inherit_configuration(host, [host], accepted=())
         ctx.configure(host, FIRST_ID, (self.identity.server,))
         self._migrate(ctx.frontends.facts(host).schema)
         return self.nodes.read_production(host, source)

@@ -10,6 +10,7 @@ from functools import cached_property
 
 from onebaton.config.schema import ClusterConfig
 from onebaton.config.types import SecretSource
+from onebaton.definition.clones import fit_to_clone
 from onebaton.definition.settings import list_items, list_settings
 from onebaton.model.node import Node, NodeSpec, SshTarget
 from onebaton.model.secret import Secret
@@ -71,7 +72,14 @@ class Definitions(NodeSources):
     @cached_property
     def wanted(self) -> Definition:
         """What the repository describes; ConfigError if its files are invalid."""
-        return Definition(list_settings(self.config), read_overlay(self.config.configuration))
+        config, overlay = self.config, read_overlay(self.config.configuration)
+        if config.clone is not None:
+            addresses = dict.fromkeys(map(str, config.clone.vips), config.zone.vips[0].address)
+            overlay = fit_to_clone(overlay, addresses)
+        return Definition(list_settings(config), overlay)
+
+    def list_wanted(self) -> Overlay:
+        return self.wanted.overlay
 
     def load(self) -> tuple[NodeRecord, ...]:
         return self._note.load() or ()
@@ -108,7 +116,7 @@ class Definitions(NodeSources):
 
     def find_overlay(self, host: SshTarget, /) -> Overlay | None:
         record = next((one for one in self.load() if one.describes(host)), None)
-        return self._read_overlay(record.overlay) if record and not self.config.clone else None
+        return self._read_overlay(record.overlay) if record else None
 
     def list_provided(self) -> Collection[str]:
         return {item for record in self.load() for item in record.items}
