@@ -1,6 +1,7 @@
 """What kept files refer to: the forecast of ``adopt``, and the check of a new node."""
 
 from collections.abc import Iterator
+from xml.etree.ElementTree import fromstring, tostring
 
 import pytest
 from tests.cases import read_case
@@ -13,6 +14,7 @@ from onebaton.cloud.checks import find_failures, passed
 from onebaton.cloud.probe import Probe, Targets
 from onebaton.config.inventory import InventoryConfig
 from onebaton.node.config.configuration import IMAGE_ARCHIVE
+from onebaton.node.database.mariadb import NodeDatabase, literal
 
 pytestmark = pytest.mark.integration
 
@@ -26,6 +28,7 @@ KEPT = {
     "/etc/cron.d/sync": "@daily root flock -n /run/lock/s own-tool && curl http://peer.test:22/\n"
     "# @daily root /root/bin/unused\n@daily root gone /srv/reports/next.csv >> /var/log/sync.log\n",
 }
+POOLS = ("host_pool", "datastore_pool", "marketplace_pool", "image_pool", "hook_pool")
 OF_OLD_MACHINE = """
     install -D /bin/true /root/bin/monthly-usage; install /bin/true /root/bin/unused
     install /bin/true /usr/bin/own-tool; touch /var/log/sync.log /root/ca.pem
@@ -106,3 +109,67 @@ def test_what_resolves_only_on_the_old_front_end_is_a_failure(lab: Lab):
         "database-user:nightly": DUMP,
         "hook:usage": "library:tariffs",
     }
+
+
+def test_a_context_file_is_proposed_and_a_node_without_it_fails(lab: Lab, tmp_path):
+    old, node = lab.hosts
+    cloud = fromstring(read_case("context-files-left-behind/cloud.xml"))
+    vm, template = (tostring(cloud.find(tag), encoding="unicode") for tag in ("VM", "VMTEMPLATE"))
+    role = r'"CONTEXT = [ FILES = \"/var/tmp/a.key:id /srv/gone\" ]\n"'
+    ended = vm.replace("first-boot", "of-an-ended-vm")
+    with NodeDatabase(lab.ssh, old, "opennebula").session(timeout_s=60) as session:
+        for table in (*POOLS, "vm_pool", "template_pool", "document_pool"):
+            columns = "oid INT, name TEXT, body TEXT, cid INT, state INT, type INT"
+            session.change(f"CREATE TABLE {table} ({columns})", what=table)
+        for table, oid, body, number in (
+            ("vm_pool", 7, vm, 3),
+            ("vm_pool", 8, ended, 6),
+            ("template_pool", 0, template, 0),
+            ("document_pool", 4, role, 101),
+        ):
+            row = f"{oid}, '', {literal(body)}, 0, {number}, {number}"
+            session.change(f"INSERT INTO {table} VALUES ({row})", what=table)  # noqa: S608
+    for path in ("/srv/context/first-boot.sh", "/srv/context/of-an-ended-vm.sh", "/var/tmp/a.key"):
+        lab.put(old, path, "echo\n")
+
+    found = take(lab.ssh, [old])
+    unmet = without_fate(found, with_fates(lab, accept_all(found, tmp_path)).config)
+    proposed = {item.id: (item.fate, item.what) for item in unmet}
+    assert proposed["/srv/context/first-boot.sh"] == ("carried", "needed by the VM 7")
+    assert len([name for name in proposed if "context" in name or "a.key" in name]) == 2
+    probe = Probe(lab.ssh, lab.frontends.config)
+    before, now = (probe.check_local(host, probe.read_targets(old), ()) for host in (old, node))
+    assert {one.id for one in find_failures("new", now, passed(before))} >= {
+        "reference:/srv/context/first-boot.sh",
+        "reference:/var/tmp/a.key",
+    }
+
+
+def test_a_driver_or_network_hook_has_to_load_on_the_new_release(lab: Lab):
+    old, node = lab.hosts
+    remotes, ruby = "/var/lib/one/remotes", "#!/usr/bin/env ruby\nopen('/tmp/ran', 'w')\n"
+    own = {
+        "vnm/bridge/pre.d/old-hook": f"{ruby}require 'json'\nrequire_relative '../../command'\n",
+        "vnm/bridge/pre.d/with-path": f"{ruby}$: << __dir__ + '/../..'\nrequire 'command'\n",
+        "tm/acme/clone": '#!/bin/bash\n. "$(dirname "$0")/../removed.sh"\n',
+        "auth/acme/authenticate": "#!/bin/sh\nown-tool\n",
+    }
+    for host in lab.hosts:
+        lab.install(host, "ruby")
+        for path, text in own.items():
+            lab.put(host, f"{remotes}/{path}", text, "755")
+    lab.put(old, f"{remotes}/vnm/command.rb", "require 'open3'\n")
+    lab.put(old, f"{remotes}/tm/removed.sh", "")
+    lab.put(node, f"{remotes}/vnm/command.rb", "require 'open3'\nrequire 'DriverLogger'\n")
+    lab.put(node, f"{remotes}/DriverLogger.rb", "")
+
+    probe = Probe(lab.ssh, lab.frontends.config)
+    targets = probe.read_targets(old)
+    assert {*targets.drivers} == {f"{remotes}/{path}" for path in own}
+    before, now = (probe.check_local(host, targets, ()) for host in lab.hosts)
+    failures = {one.id: one.evidence for one in find_failures("new", now, passed(before))}
+    assert {name: why for name, why in failures.items() if name.startswith("driver:")} == {
+        "driver:vnm/bridge/pre.d/old-hook": "vnm/command.rb cannot load DriverLogger",
+        "driver:tm/acme/clone": "there is no removed.sh",
+    }
+    assert "authenticate" in failures["reference:own-tool"]

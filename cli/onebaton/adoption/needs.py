@@ -18,8 +18,8 @@ from onebaton.config.packages import REMOVED_PORTS, describe_removal, is_removed
 from onebaton.node.config.carried import debian_path
 from onebaton.util.lists import grouped, name_some
 
-#: The origin of the references in OpenNebula's own settings.
-SETTINGS = "/etc/one"
+#: The origins of the references in OpenNebula's own settings, and in its objects and their drivers.
+SETTINGS, OBJECTS = "/etc/one", "objects"
 PASSWORD_ITEM = "database-password:oned"  # noqa: S105 - a name
 #: Every node has these, although no package owns them.
 _STANDARD_DIRECTORIES = ("/home", "/media", "/mnt", "/opt", "/root", "/srv")
@@ -92,7 +92,7 @@ class Forecast:
             yield replace(pairs[0][0], what=f"needed by {files}", servers=servers)
 
     def _is_kept(self, need: Need) -> bool:
-        if need.origin == SETTINGS:
+        if need.origin in (SETTINGS, OBJECTS):
             return need.kind == "path" and not need.package
         units = (item for item in self.items.values() if item.id.startswith("unit:"))
         users = {unit.fate for unit in units if need.origin in list_unit_files(unit.id[5:])}

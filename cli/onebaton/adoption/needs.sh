@@ -1,12 +1,22 @@
 # shellcheck shell=bash
-# Print what the files on standard input and OpenNebula's settings refer to, as records of scan.sh:
-# origin, file, kind, name, the path that provides it, its type (d or f), its size and its package.
+# Print what the files on standard input, OpenNebula's settings and its objects refer to, as records of
+# scan.sh: origin, file, kind, name, the path that provides it, its type (d or f), its size and its package.
 # Only names that exist here are printed, and ports. It connects to nothing.
-source ../node/inspection/packages.sh
+: "${database:?}"
+source ../node/inspection/objects.sh
 source ../node/inspection/needs.sh
 source ../node/database/sqlite.sh
 
-needs=$(while IFS= read -r path; do follow_kept "$path"; done; follow_opennebula)
+# A rollout looks these up again, and then needs an answer of the database.
+follow_objects() {
+  local path user
+  { list_context_files "$database" 2>/dev/null || true; } | while IFS=$'\t' read -r path user; do
+    follow_context_file "$path" "$user"
+  done
+  list_own_drivers | while IFS= read -r path; do follow_driver "$path" </dev/null; done
+}
+
+needs=$(while IFS= read -r path; do follow_kept "$path"; done; follow_opennebula; follow_objects)
 found=$(awk -F '\t' '($5 == "ok" && $6 ~ /^\//) || $3 == "port"' <<< "$needs")
 
 # dpkg -S would read its database for each path.

@@ -104,9 +104,11 @@ def scan(ssh: Ssh, host: SshTarget, database: str) -> Scan:
     return found
 
 
-def scan_needs(ssh: Ssh, host: SshTarget, paths: Iterable[str]) -> Sequence[Sequence[str]]:
+def scan_needs(
+    ssh: Ssh, host: SshTarget, paths: Iterable[str], database: str
+) -> Sequence[Sequence[str]]:
     """The records of ``needs.sh`` for these files."""
-    script, what = shell.script("adoption/needs.sh"), "following references"
+    script, what = shell.script("adoption/needs.sh", database=database), "following references"
     stdin = "".join(f"{path}\n" for path in paths)
     done = ssh.run(host, script, stdin=stdin, timeout_s=TIMEOUT_S, what=what)
     return parse_or_raise(host.name, lambda: parse(done.stdout, "")).rows("need")

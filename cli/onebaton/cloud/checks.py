@@ -46,6 +46,10 @@ _MESSAGES = {
         "the hook {name} cannot run on {node}",
         "Bake or carry its command and the packages that it uses: inventory.baked.",
     ),
+    "driver": (
+        "your driver or hook {name} does not load on {node}",
+        "Adapt the file in /var/lib/one/remotes to the new release, or delete it if it is unused.",
+    ),
     "ldap": (
         "{node} does not reach the LDAP server {name}",
         "Declare its name or DNS server in inventory.declared, and let it accept the new nodes.",

@@ -55,6 +55,17 @@ check_hook() {
   fi
 }
 
+load_drivers() {
+  local program
+  read -r -d '' program <<'RUBY' || true
+source load_drivers.rb
+RUBY
+  command -v ruby >/dev/null || return 0
+  timeout $((60 * ${DEADLINE_FACTOR:-1})) runuser -u oneadmin -- \
+    env GEM_PATH=/usr/share/one/gems: ruby -W0 -e "$program" -- "$@" </dev/null
+}
+
+drivers=()
 needs=$(follow_opennebula </dev/null)$'\n'
 while IFS=$'\t' read -r kind name value; do
   case $kind in
@@ -62,6 +73,8 @@ while IFS=$'\t' read -r kind name value; do
     hook) check_hook "$name" "$value" ;;
     mount) check_mount "$name" "$value" ;;
     kept) needs+=$(follow_kept "$name")$'\n' ;;
+    context) needs+=$(follow_context_file "$name" "$value")$'\n' ;;
+    driver) drivers+=("$name") needs+=$(follow_driver "$name" </dev/null)$'\n' ;;
     server)
       if timeout $((5 * ${DEADLINE_FACTOR:-1})) getent hosts "$name" >/dev/null; then
         result "server:$name" "" ok
@@ -83,4 +96,5 @@ while IFS=$'\t' read -r kind name value; do
   esac
 done
 sed '/^$/ d' <<< "$needs" | judge_needs
+[ ${#drivers[@]} = 0 ] || load_drivers "${drivers[@]}"
 check_ldap_servers

@@ -5,7 +5,7 @@ import json
 import posixpath
 import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from ipaddress import ip_address
 from math import ceil
 
@@ -57,6 +57,8 @@ class Targets:
     :param images: the names of the files that each datastore on the front-end must have.
     :param hooks: the command of each hook that runs on the leader, by its name.
     :param datastore_ids: also of those without a directory on the front-end.
+    :param context_files: an object that takes each of these paths into a VM's context.
+    :param drivers: the paths of the operator's own drivers, and of their hooks.
     """
 
     hypervisors: Mapping[str, str]
@@ -68,11 +70,13 @@ class Targets:
     hooks: Mapping[str, str]
     monitors: Sequence[Monitor] = ()
     datastore_ids: tuple[str, ...] = ()
+    context_files: Mapping[str, str] = field(default_factory=dict)
+    drivers: tuple[str, ...] = ()
 
 
 def parse_targets(output: str) -> Targets:
     """Read the output of ``targets.sh``."""
-    kinds = ("host", "datastore", "image", "hook", "login")
+    kinds = ("host", "datastore", "image", "hook", "login", "context", "driver")
     rows: dict[str, list[list[str]]] = {kind: [] for kind in kinds}
     for kind, *fields in (line.split("\t") for line in output.splitlines()):
         rows.get(kind, []).append([html.unescape(field) for field in fields])
@@ -96,6 +100,8 @@ def parse_targets(output: str) -> Targets:
         images={number: frozenset(names) for number, names in images.items()},
         hooks={name: command for name, command in rows["hook"] if command},
         datastore_ids=tuple(row[0] for row in rows["datastore"]),
+        context_files={row[0]: row[1] for row in rows["context"]},
+        drivers=tuple(row[0] for row in rows["driver"]),
     )
 
 
@@ -182,6 +188,8 @@ class Probe:
         rows = [
             *(("datastore", number, path) for number, path in targets.datastores.items()),
             *(("hook", name, command) for name, command in targets.hooks.items()),
+            *(("context", path, user) for path, user in targets.context_files.items()),
+            *(("driver", path) for path in targets.drivers),
             *(("server", name) for name in servers if not _is_address(name)),
             *(("unit", name) for name in fates.baked_names("unit")),
             *(("interface", name) for name in fates.declared.interfaces),
@@ -196,7 +204,7 @@ class Probe:
             ),
             "checking datastores, LDAP, and what hooks and kept files need",
             stdin="".join("\t".join(row) + "\n" for row in rows),
-            timeout_s=TIMEOUT_S + 20 * len(targets.datastores),
+            timeout_s=TIMEOUT_S + 20 * len(targets.datastores) + len(targets.drivers),
         )
         results = parse_or_raise(host.name, lambda: dict(_parse_results(output)))
         # A node gets that account when its oned is configured.

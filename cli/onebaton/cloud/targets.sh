@@ -2,6 +2,7 @@
 # Print what the cloud depends on, from this front-end's database: a kind and its fields a line.
 # Offline hosts (state 8) and hosts without a real machine are omitted.
 : "${database:?}"
+source ../node/inspection/objects.sh
 source ../node/database/sqlite.sh
 source ../node/config/own_zone.sh
 
@@ -26,3 +27,5 @@ SELECT 'image', EXTRACTVALUE(body, '/IMAGE/DATASTORE_ID'), EXTRACTVALUE(body, '/
 SELECT 'hook', name, EXTRACTVALUE(body, '/HOOK/TEMPLATE/COMMAND') FROM hook_pool
   WHERE EXTRACTVALUE(body, '/HOOK/TEMPLATE/REMOTE') <> 'YES' ORDER BY oid;
 SQL
+list_context_files "$database" | sed 's/^/context\t/'
+list_own_drivers | sed 's/^/driver\t/'

@@ -44,7 +44,7 @@ _OTHER_KINDS = (
     *("host", "nameserver", "search", "time-server", "mount", "route", "interface", "port"),
     *("hypervisor", "bridge", "way-back", "drivers", "monitoring", "datastore", "hook", "ldap"),
     *("server", "canary", "removed-driver", "web", "datastore-driver", "reference", "site"),
-    *("firewall", "exposed", "database", "database-user", "database-password", "fault"),
+    *("firewall", "exposed", "database", "database-user", "database-password", "fault", "driver"),
 )
 #: Each machine has its own of these, or onebaton writes them.
 _RESERVED = (

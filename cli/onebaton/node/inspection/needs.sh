@@ -38,6 +38,15 @@ follow_opennebula() {
     look_up_all /etc/one /etc/one '' opennebula || true
 }
 
+# follow_context_file PATH OBJECT. It is data, and may be in any directory.
+follow_context_file() {
+  local origin=objects file=$2
+  if [ -e "$1" ]; then print_need path "$1" ok "$1"; else print_need path "$1" absent; fi
+}
+
+# follow_driver PATH. Those of VMs, networks and monitoring run on the hypervisors.
+follow_driver() { [[ $1 =~ ^/var/lib/one/remotes/(vmm|vnm|im)/ ]] || follow objects "$1" /var/lib/one; }
+
 # follow ORIGIN FILE HOME. Prints a line for each reference, also of the scripts that FILE names:
 # ORIGIN, the file, the kind, the name, ok or absent, and the path that provides it.
 follow() {
