@@ -109,6 +109,14 @@ def test_a_role_that_was_not_edited_keeps_its_definition_and_takes_the_new_state
     )
 
 
+def test_a_role_that_the_cut_over_has_repaired_gets_its_own_text_back():
+    text = 'NIC = [ SECURITY_GROUPS = "100,101" ]\nCONTEXT = [ A = "say \\"$A\\"" ]\n'
+    contents = {"NIC": [{"SECURITY_GROUPS": "100,101"}], "CONTEXT": {"A": 'say "$A"'}}
+    old = service({"vm_template": 3, "vm_template_contents": text})
+    new = service({"type": "vm", "template_id": 3, "template_contents": contents})
+    assert read_service(convert(new, old)) == read_service(old)
+
+
 def test_a_new_role_keeps_the_context_of_its_vm_template():
     contents = {
         "CONTEXT": {"A": "$A"},

@@ -8,6 +8,7 @@ import json
 import re
 from typing import Any
 
+from onebaton.node.config import oned_conf
 from onebaton.rollback.downgrade.step import NewDatabase, Subject
 from onebaton.rollback.rows import Row, put
 from onebaton.util.lists import grouped
@@ -53,7 +54,8 @@ def _convert_role(role: Json, old: Json, database: NewDatabase) -> None:
     if (contents := role.pop("template_contents", None)) is None:
         return
     text = old.get("vm_template_contents") or ""
-    if _as_migrated(text) != {name: _as_list(value) for name, value in contents.items()}:
+    values = {name: _as_list(value) for name, value in contents.items()}
+    if values not in (_as_repaired(text), _as_migrated(text)):
         template = database.read("template_pool", int(role["vm_template"]))
         text = _render({name: _complete(name, value, template) for name, value in contents.items()})
     role["vm_template_contents"] = text
@@ -63,8 +65,22 @@ def _as_list(value: object) -> list[object]:
     return value if isinstance(value, list) else [value]
 
 
+def _as_repaired(text: str) -> dict[str, list[object]] | None:
+    """What ``service_roles.rb`` makes of a role's template: each name's values."""
+
+    def read(statement: oned_conf.Statement) -> object:
+        if statement.value is not None:
+            return statement.value.text
+        return {name: value.text for name, value in statement.attributes}
+
+    try:
+        return grouped((one.name, read(one)) for one in oned_conf.parse(text, file="a role"))
+    except oned_conf.ConfigSyntaxError:
+        return None
+
+
 def _as_migrated(text: str) -> dict[str, list[object]]:
-    """What the migrator makes of a role's template: each name's values, without any quotes."""
+    """What the vendor's migrator alone makes of it, as in the cut-over of an earlier onebaton."""
 
     def split(statement: str) -> tuple[str, str | None]:
         name, sign, value = statement.partition("=")
