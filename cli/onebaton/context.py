@@ -2,7 +2,7 @@
 
 import contextlib
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import cached_property
 from pathlib import Path
@@ -83,6 +83,7 @@ from onebaton.state.lock import Lock, held
 from onebaton.state.secrets import resolve, withhold_secret_env
 from onebaton.state.store import DirectoryStore
 from onebaton.state.zone_lock import ZoneLock
+from onebaton.views import WorkloadsView
 from onebaton.zone.api import OneZone, session_of
 from onebaton.zone.divergence import DivergenceCheck
 from onebaton.zone.probe import Probe
@@ -460,6 +461,15 @@ class Context(contextlib.ExitStack):
     @cached_property
     def migrations(self) -> Migrations:
         return Migrations(self._new_nodes)
+
+    def try_workloads(
+        self, server: SshTarget, node: SshTarget, replica: str, known: Collection[str]
+    ) -> WorkloadsView:
+        from onebaton.workloads.sandbox.sandboxes import Sandboxes
+        from onebaton.workloads.trial import try_workloads
+
+        sandboxes = Sandboxes(self._new_nodes, server, node, self.reporter)
+        return try_workloads(sandboxes, replica, known)
 
     @cached_property
     def isolation(self) -> NodeIsolation:

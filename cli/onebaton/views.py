@@ -197,6 +197,8 @@ class WorkloadsView:
     :param objects: how many were tried, by their noun. Equal objects share one of the ``trials``.
     :param not_covered: what could not be compared, and why.
     :param tried: a digest of each group of equal objects, and of both configurations.
+    :param is_upgrade: the two releases differ.
+    :param overlay: the digest of the files of ``configuration.directory`` that the new node had.
     """
 
     objects: tuple[tuple[str, int], ...] = ()
@@ -204,6 +206,8 @@ class WorkloadsView:
     effects: tuple[EffectRow, ...] = ()
     not_covered: tuple[str, ...] = ()
     tried: tuple[str, ...] = ()
+    is_upgrade: bool = False
+    overlay: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -232,7 +236,6 @@ class RehearsalView:
     :param fsck_known: findings of fsck that production has already.
     :param fsck_caused: its other findings, which a cut-over repairs.
     :param workloads: ``None`` in the report of an earlier onebaton.
-    :param overlay: the digest of the files of ``configuration.directory`` that its node had.
     """
 
     title: str
@@ -276,7 +279,6 @@ class RehearsalView:
     fsck_known: tuple[str, ...] = ()
     fsck_caused: tuple[str, ...] = ()
     workloads: WorkloadsView | None = None
-    overlay: str = ""
 
     def name_removed(self, table: str, *, limit: int = 10) -> str:
         """The objects that go with a table's rows. ``vm_import`` lists the VMs that are ended."""
@@ -298,6 +300,29 @@ class RehearsalView:
         if self.measured_s is not None and method == self.way:
             return self.measured_s
         return self.forecast_ahead_s if method == "stand-by" else self.forecast_s
+
+
+@dataclass(frozen=True, slots=True)
+class AssessmentRow:
+    """One finding; ``blocks`` if a rollout would be refused until it is corrected or accepted."""
+
+    id: str
+    blocks: bool
+    what: str
+    evidence: str
+    remedy: str
+
+
+@dataclass(frozen=True, slots=True)
+class AssessmentView:
+    """The answer of ``assess``."""
+
+    zone_name: str
+    from_version: str
+    to_version: str
+    blocked: bool
+    rows: tuple[AssessmentRow, ...]
+    workloads: WorkloadsView
 
 
 @dataclass(frozen=True, slots=True)

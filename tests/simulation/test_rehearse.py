@@ -41,7 +41,14 @@ class Stage:
         ctx = Tool(self.cluster, self.goal).ctx
         again = "onebaton rehearse --version 7.0.2"
         rehearsal = Rehearsal(
-            ctx, self.migrations, self.goal, again, Stopwatch(ctx), self.isolate, -1
+            ctx,
+            self.migrations,
+            self.goal,
+            again,
+            Stopwatch(ctx),
+            self.isolate,
+            -1,
+            lambda *_: None,
         )
         return rehearsal.run(accepted=AcceptedLosses.parse(accepted).tables, keep=keep)
 

@@ -30,7 +30,7 @@ _TIMEOUT_S = 120
 _MARK = ".built"
 _MAINTAINER = "onebaton tests <onebaton@localhost>"
 
-_LAUNCHER = """#!/usr/bin/python3
+_LAUNCHER = """#!{python}
 import sys
 
 sys.path.insert(0, "/usr/lib/one")
@@ -39,6 +39,15 @@ from {module} import main
 
 sys.exit(main(sys.argv[1:]))
 """
+#: The real oned is a binary that needs only its libraries. These links let the stand-in's run, too,
+#: from a copy of /usr/lib/one.
+_OWN_PYTHON = {
+    "usr/lib/one/python3": "/usr/bin/python3",
+    "usr/lib/one/lib/python3": "/usr/lib/python3",
+    "usr/lib/one/lib/python3.11": "/usr/lib/python3.11",
+    "usr/lib/one/lib/python3.12": "/usr/lib/python3.12",
+    "usr/lib/one/lib/python3.13": "/usr/lib/python3.13",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,6 +72,7 @@ class Package:
     conffiles: tuple[str, ...] = ()
     scripts: tuple[str, ...] = ()
     """Names of maintainer scripts in ``files/``, like ``common.postinst``."""
+    links: tuple[tuple[str, str], ...] = ()
 
     @property
     def file_name(self) -> str:
@@ -89,8 +99,14 @@ def _modules(package: str) -> tuple[File, ...]:
     )
 
 
-def _launcher(name: str, module: str) -> File:
-    return File(f"usr/bin/{name}", _LAUNCHER.format(module=module).encode(), 0o755)
+def _vm_defaults(version: str) -> bytes:
+    """From 7.2 on, they have a machine type."""
+    machine = b',\n    MACHINE = "q35"' if version >= "7.2" else b""
+    return b'OS = [\n    ARCH = "x86_64"' + machine + b"\n]\n"
+
+
+def _launcher(name: str, module: str, python: str = "/usr/bin/python3") -> File:
+    return File(f"usr/bin/{name}", _LAUNCHER.format(module=module, python=python).encode(), 0o755)
 
 
 def packages(version: str) -> list[Package]:
@@ -135,7 +151,8 @@ def packages(version: str) -> list[Package]:
         "OpenNebula's server (stand-in)",
         (
             *_modules("oned"),
-            _launcher("oned", "oned.daemon"),
+            _launcher("oned", "oned.daemon", "/usr/lib/one/python3"),
+            File("etc/one/vmm_exec/vmm_exec_kvm.conf", _vm_defaults(version), 0o640),
             File("etc/one/oned.conf", _oned_conf(version), 0o640),
             _shipped("monitord.conf", "etc/one/monitord.conf", 0o640),
             _shipped("sudoers-server", "etc/sudoers.d/opennebula-server", 0o440),
@@ -149,10 +166,12 @@ def packages(version: str) -> list[Package]:
         conffiles=(
             "/etc/one/oned.conf",
             "/etc/one/monitord.conf",
+            "/etc/one/vmm_exec/vmm_exec_kvm.conf",
             "/etc/sudoers.d/opennebula-server",
             "/etc/logrotate.d/opennebula",
         ),
         scripts=("server.postinst", "server.prerm"),
+        links=tuple(_OWN_PYTHON.items()),
     )
     if RELEASES[version].schema == "6.10.0":  # The oldest one here: nothing leads to it.
         return [common, server, tools]
@@ -190,6 +209,9 @@ def _build(package: Package, outdir: Path) -> Path:
             (root / folder).mkdir(parents=True)
         for file in package.files:
             _write(root / file.path, file.content, file.mode)
+        for link, place in package.links:
+            (root / link).parent.mkdir(parents=True, exist_ok=True)
+            (root / link).symlink_to(place)
         _write(root / "DEBIAN/control", _control(package).encode(), 0o644)
         if package.conffiles:
             _write(root / "DEBIAN/conffiles", ("\n".join(package.conffiles) + "\n").encode(), 0o644)
@@ -197,9 +219,9 @@ def _build(package: Package, outdir: Path) -> Path:
             kind = script.split(".")[1]
             _write(root / "DEBIAN" / kind, (HERE / "files" / script).read_bytes(), 0o755)
         for path in (root, *root.rglob("*")):
-            if path.is_dir():
+            if path.is_dir() and not path.is_symlink():
                 path.chmod(0o755)
-            os.utime(path, (_EPOCH, _EPOCH))
+            os.utime(path, (_EPOCH, _EPOCH), follow_symlinks=False)
         subprocess.run(
             ["dpkg-deb", "--root-owner-group", "-Zgzip", "--build", str(root), str(scratch)],
             check=True,

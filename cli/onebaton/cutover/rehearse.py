@@ -48,7 +48,9 @@ from onebaton.rollout.steps.step import (
     run_step,
 )
 from onebaton.state.store import read_json
-from onebaton.views import PartRow, RehearsalView, TableRow
+from onebaton.util.plural import plural
+from onebaton.views import PartRow, RehearsalView, TableRow, WorkloadsView
+from onebaton.workloads.findings import list_refusals
 from onebaton.zone.api import session_of
 
 #: The node's disk must hold the database this many times: the replica, the copy premigrated,
@@ -72,6 +74,7 @@ class Rehearsal:
 
     :param isolate: fences the node off from a server, and from all else, and stops its jobs.
     :param revision: of its node; negative.
+    :param try_workloads: on a server's release and on the node's; it gives ``None`` in a clone.
     """
 
     ctx: StepContext
@@ -81,6 +84,7 @@ class Rehearsal:
     watch: Stopwatch
     isolate: Callable[[SshTarget, SshTarget], None]
     revision: int
+    try_workloads: Callable[[SshTarget, SshTarget], WorkloadsView | None]
 
     def run(self, *, accepted: Collection[str], keep: bool) -> RehearsalView:
         """Rehearse, then remove the node.
@@ -98,6 +102,7 @@ class Rehearsal:
             if view.verdict == "cut-over":
                 local_files = self._estimate_files(leader_of(situation.world))
                 view = self._migrate_copies(source, host, accepted, view, local_files)
+            view = self._add_trials(source.host, host, view)
         except (OnebatonError, KeyboardInterrupt):
             try:
                 self._clean_up(spec, keep=keep)
@@ -345,6 +350,15 @@ class Rehearsal:
         view = self._with_proof(replace(view, refusals=refusals), proof, records_s, local_files)
         method, why = choose_method(self.desired.cut, view)
         return replace(view, way=method, why_this_way=why)
+
+    def _add_trials(self, source: SshTarget, host: SshTarget, view: RehearsalView) -> RehearsalView:
+        begin = self.ctx.clock.monotonic()
+        if (trials := self.try_workloads(source, host)) is None:
+            return view
+        self.watch.since(begin, f"{plural(trials.trials, 'trial')} of the workloads")
+        found = list_refusals(trials, self.desired.cut.accepted.items)
+        refusals = (*view.refusals, *map(str, found))
+        return replace(view, workloads=trials, refusals=refusals, parts=tuple(self.watch.parts))
 
     def _estimate_files(self, leader: Member) -> tuple[PartRow, ...]:
         """Time the cut's search for files that have changed since they were copied ahead."""

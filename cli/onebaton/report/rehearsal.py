@@ -12,7 +12,10 @@ from onebaton.report.parts import (
     tabulate_gaps,
     tabulate_seconds,
 )
-from onebaton.views import DetailNote, RehearsalView
+from onebaton.util.plural import plural
+from onebaton.views import DetailNote, RehearsalView, WorkloadsView
+
+NAMED_POOLS = 5
 
 
 def describe_rehearsal(view: RehearsalView, *, verbose: bool) -> Parts:
@@ -32,11 +35,21 @@ def describe_rehearsal(view: RehearsalView, *, verbose: bool) -> Parts:
     if view.tables:
         lost = ", ".join(f"{table} ({rows})" for table, rows in view.losses.items())
         yield f"rows that the migration drops: {lost or 'none'}"
+    if view.workloads is not None:
+        yield describe_tried(view.workloads)
     yield from _downtime(view)
     if view.kept_as:
         yield f"report: {view.kept_as}"
     if not is_blocked:
         yield "next: `onebaton plan`, then `onebaton rollout`"
+
+
+def describe_tried(trials: WorkloadsView) -> str:
+    """The VMs and what they are made from come first."""
+    counts = [plural(count, noun) for noun, count in trials.objects[:NAMED_POOLS]]
+    if others := sum(count for _, count in trials.objects[NAMED_POOLS:]):
+        counts.append(plural(others, "other object"))
+    return f"tried on both releases: {', '.join(counts) or 'nothing'}"
 
 
 def _downtime(view: RehearsalView) -> Parts:
@@ -89,18 +102,23 @@ def _migrated(view: RehearsalView) -> Parts:
 
 def _findings(view: RehearsalView) -> Parts:
     removed = [f"{row} is {row.change}" for row in view.removed]
-    yield from _listed("warnings of the migration", view.warnings)
-    yield from _listed("OpenNebula will no longer manage these", removed)
-    yield from _listed(
+    trials = view.workloads or WorkloadsView()
+    effects = [f"{row.what}: {row.evidence}" for row in trials.effects]
+    not_refused = [one for one in effects if not any(r.startswith(one) for r in view.refusals)]
+    yield from list_lines("with the new nodes", not_refused)
+    yield from list_lines("not covered by the trials", trials.not_covered)
+    yield from list_lines("warnings of the migration", view.warnings)
+    yield from list_lines("OpenNebula will no longer manage these", removed)
+    yield from list_lines(
         "fsck finds in production already; for these, see `onebaton fsck` after the upgrade",
         view.fsck_known,
     )
-    yield from _listed(
+    yield from list_lines(
         "fsck finds only after the migration; the rollout repairs these", view.fsck_caused
     )
 
 
-def _listed(head: str, lines: Sequence[str], limit: int = 20) -> Parts:
+def list_lines(head: str, lines: Sequence[str], limit: int = 20) -> Parts:
     if lines:
         yield Line(f"{head}:", "yellow")
         yield from (Line(line, "", "  ", "    ") for line in lines[:limit])

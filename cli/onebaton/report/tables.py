@@ -22,6 +22,7 @@ from onebaton.model.image import Image, short_name
 from onebaton.model.node import ClonePhase
 from onebaton.model.world import Health
 from onebaton.planner import PlanRow, PlanView
+from onebaton.report.assessment import describe_assessment
 from onebaton.report.kept import KeptRow
 from onebaton.report.parts import (
     Columns,
@@ -39,6 +40,7 @@ from onebaton.report.wrapping import wrap
 from onebaton.util.lists import grouped
 from onebaton.util.plural import plural
 from onebaton.views import (
+    AssessmentView,
     BackupRow,
     ClosingNote,
     DetailNote,
@@ -56,6 +58,7 @@ Shown = (
     | DriftView
     | RollbackView
     | RehearsalView
+    | AssessmentView
     | ImageView
     | CloneView
     | ClonesView
@@ -131,6 +134,8 @@ def _parts(what: Shown, *, verbose: bool) -> Parts:  # noqa: PLR0911, PLR0912 - 
             return _drift(what)
         case RehearsalView():
             return describe_rehearsal(what, verbose=verbose)
+        case AssessmentView():
+            return describe_assessment(what)
         case ImageView():
             return _image(what)
         case CloneView():

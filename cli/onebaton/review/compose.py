@@ -34,6 +34,7 @@ from onebaton.rollout.steps.provision import Destroy, Provision
 from onebaton.rollout.steps.retire import Swap
 from onebaton.rollout.steps.step import desired_nodes
 from onebaton.state.store import digest_of
+from onebaton.views import RehearsalView
 
 #: Longest time from the end of an election to the first write through the virtual IP
 #: (docs/opennebula.md, "The virtual IP").
@@ -98,7 +99,7 @@ def compose(
         ),
         rehearsal=PlannedRehearsal(
             found.kept_as,
-            digest_of(asdict(found)),
+            digest_rehearsal(found),
             found.began_at,
             found.ahead_proven is True,
             found.migrators,
@@ -117,6 +118,14 @@ def compose(
         changes=changes,
         jobs=jobs,
     )
+
+
+def digest_rehearsal(view: RehearsalView) -> str:
+    """A report without trials has the digest that the plans of an earlier onebaton name."""
+    fields = asdict(view)
+    if view.workloads is None:
+        del fields["workloads"]
+    return digest_of(fields)
 
 
 def waypoint_of(world: World) -> Waypoint:

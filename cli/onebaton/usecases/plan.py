@@ -42,6 +42,7 @@ from onebaton.usecases.observation import observe
 from onebaton.usecases.outdated import Differences, compare_repository
 from onebaton.usecases.renewal import plan_renewal
 from onebaton.usecases.target import Target
+from onebaton.usecases.workloads import judge_trials
 
 #: How long the zone is watched for an election before a plan, in seconds: four heartbeats.
 WATCHED_S = 2.0
@@ -56,6 +57,7 @@ class Decision:
     :param waves: of the hypervisors: before the leader changes, and after the last step.
     :param preflight: what was read on the hypervisors for them.
     :param numbered: the ids of the steps as an earlier plan of this rollout has numbered them.
+    :param effects: on VMs, templates and services, as far as they do not refuse the rollout.
     :param renewal: of secrets. It comes first, so that new nodes are copied from current ones.
     """
 
@@ -70,10 +72,12 @@ class Decision:
     differences: Differences = field(default_factory=Differences)
     renewal: Plan = field(default_factory=Plan)
     durations: Durations = field(default_factory=Durations)
+    effects: tuple[str, ...] = ()
 
     @property
     def warnings(self) -> tuple[str, ...]:
-        return (*self.differences.warnings, *self.differences.follow_ups, *self.host_warnings)
+        differences = self.differences
+        return (*self.effects, *differences.warnings, *differences.follow_ups, *self.host_warnings)
 
     @property
     def route(self) -> Itinerary:
@@ -175,7 +179,8 @@ def _plan_steps(context: Context, target: Target, world: World) -> Decision:
     decision = Decision(desired, world, plan, None, differences=differences, durations=durations)
     if decision.route.must_continue or target.compare(world).is_committed:
         return decision
-    return replace(decision, renewal=plan_renewal(context, world))
+    effects = judge_trials(context, Situation(desired, world))
+    return replace(decision, effects=effects, renewal=plan_renewal(context, world))
 
 
 def _ask_doctor(

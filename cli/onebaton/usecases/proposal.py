@@ -5,7 +5,7 @@ from pathlib import Path
 
 from onebaton.context import Context
 from onebaton.cutover.rules import NEEDS_REHEARSAL
-from onebaton.errors import OnebatonError, UsageError
+from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.model.finding import BlockedError
 from onebaton.planner import PlanView, plan_roll
 from onebaton.review import plan_file
@@ -13,6 +13,7 @@ from onebaton.review.artefact import Artefact, WrittenPlan
 from onebaton.review.comment import plan_comment, refusal_comment, rollback_comment
 from onebaton.rollback.downgrade.chain import Chain
 from onebaton.rollout.observed import schema_of
+from onebaton.rollout.situation import Situation
 from onebaton.usecases.bake import bake
 from onebaton.usecases.losses import suggesting_settings
 from onebaton.usecases.observation import observe
@@ -20,6 +21,7 @@ from onebaton.usecases.plan import HOUR_S, Decision, compose_plan, read_key, sho
 from onebaton.usecases.rehearse import rehearse
 from onebaton.usecases.revert import is_reverted, plan_revert
 from onebaton.usecases.target import Target
+from onebaton.usecases.workloads import needs_trials
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,9 +76,8 @@ def _propose(context: Context, request: PlanRequest) -> tuple[PlanView, WrittenP
         return view, rollback, rollback_comment(rollback, command=command)
     if request.bakes:
         bake(context, force=False)
-    if request.rehearses and _needs_rehearsal(context):
-        # The plan repeats the rehearsal's refusals.
-        rehearse(context, None, in_clone=False, keep=False)
+    if request.rehearses:
+        _rehearse_if_needed(context)
     if request.out is None and request.markdown is None:
         return show_plan(context), None, ""
     decision, artefact = compose_plan(context, observe(context, with_rate=True))
@@ -89,10 +90,23 @@ def _propose(context: Context, request: PlanRequest) -> tuple[PlanView, WrittenP
     return decision.describe(), artefact, comment
 
 
-def _needs_rehearsal(context: Context) -> bool:
-    """A rehearsal is reused only if it is still valid when the plan expires."""
+def _rehearse_if_needed(context: Context) -> None:
+    """The plan repeats a rehearsal's refusals. A roll is planned even if it cannot be rehearsed."""
     world = observe(context)
-    desired = Target(context).choose(world)
+    situation = Situation(Target(context).choose(world), world)
+    is_begun = context.notes.rollout.load() is not None
+    if _needs_rehearsal(context, situation) or (not is_begun and needs_trials(context, situation)):
+        try:
+            rehearse(context, None, in_clone=False, keep=False)
+        except RefusedError as error:
+            if situation.needs_cut_over:
+                raise
+            context.reporter.warn(f"the roll was not rehearsed: {error.summary}")
+
+
+def _needs_rehearsal(context: Context, situation: Situation) -> bool:
+    """A rehearsal is reused only if it is still valid when the plan expires."""
+    desired, world = situation.desired, situation.world
     cut = desired.cut
     if context.notes.rollout.load() is None:
         lifetime_s = min(context.config.plans.max_age_hours * HOUR_S, cut.rehearsal_max_age_s / 2)

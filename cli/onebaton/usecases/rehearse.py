@@ -6,6 +6,7 @@ from functools import partial
 from onebaton.clone.clone import find_clones
 from onebaton.context import Context
 from onebaton.cutover.rehearse import Rehearsal, key_of, save_rehearsal
+from onebaton.definition.records import digest_overlay
 from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.health.machine_checks import find_sqlite_problems
 from onebaton.model.facts import Examination
@@ -20,7 +21,8 @@ from onebaton.usecases.losses import suggest_settings, suggesting_settings
 from onebaton.usecases.observation import observe
 from onebaton.usecases.overlay import check_against_image
 from onebaton.usecases.rollout import roll_out
-from onebaton.views import RehearsalView
+from onebaton.views import RehearsalView, WorkloadsView
+from onebaton.workloads.findings import list_refusals
 from onebaton.zone.datastores import read_container_obstacles
 
 #: Name of a clone that is created for one rehearsal.
@@ -39,11 +41,13 @@ def rehearse(
     view = (
         rehearse_in_clone(context, clone, keep=keep) if in_clone else _migrate(context, keep=keep)
     )
+    tables = [row.name for row in view.tables if row.name in view.losses and not row.accepted]
+    effects = list_refusals(view.workloads or WorkloadsView(), context.accepted.items)
     refusal = RefusedError(
-        f"the rehearsal of OpenNebula {view.version} found problems that block a cut-over",
+        f"the rehearsal of OpenNebula {view.version} found problems that block a {view.verdict}",
         details=view.refusals,
         resolution="Production was not touched. Correct that, then rehearse again.",
-        losses=[row.name for row in view.tables if row.name in view.losses and not row.accepted],
+        losses=[*tables, *(finding.loss for finding in effects)],
     )
     suggest_settings(context, refusal)
     return view, refusal if view.refusals else None
@@ -67,6 +71,7 @@ def _migrate(context: Context, *, keep: bool) -> RehearsalView:
             Stopwatch(ctx),
             isolate=partial(_isolate, context),
             revision=change.target.compare(world).for_rehearsal,
+            try_workloads=partial(_try_workloads, context),
         )
         return _save(context, rehearsal.run(accepted=context.accepted.tables, keep=keep))
 
@@ -74,6 +79,14 @@ def _migrate(context: Context, *, keep: bool) -> RehearsalView:
 def _isolate(context: Context, node: SshTarget, server: SshTarget) -> None:
     context.isolation.isolate(node, server.address)
     context.jobs.stop(node, server)
+
+
+def _try_workloads(context: Context, server: SshTarget, node: SshTarget) -> WorkloadsView | None:
+    """A clone's hosts are simulated, so its VMs have no definitions to compare."""
+    if context.config.clone is not None:
+        return None
+    trials = context.try_workloads(server, node, context.config.database.name, ())
+    return replace(trials, overlay=digest_overlay(context.definitions.wanted.overlay))
 
 
 def _require_container_storage(context: Context, retry: str) -> None:

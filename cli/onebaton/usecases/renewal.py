@@ -16,7 +16,11 @@ def plan_renewal(context: Context, world: World) -> Plan:
     config, definitions = context.config, context.definitions
     section = config.configuration
     nodes = {m.host: m for m in reversed(world.leader_first) if m.node and m.facts}
-    if not nodes or not (config.fates.carried or (section and section.secrets)):
+    if (
+        config.clone is not None
+        or not nodes
+        or not (config.fates.carried or (section and section.secrets))
+    ):
         return Plan()
     reveal, port = cache(definitions.reveal), context.secret_files
     given = {path[1:]: reveal(path).encode() for path in section.secret_files} if section else {}

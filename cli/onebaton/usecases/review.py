@@ -12,11 +12,12 @@ from onebaton.errors import RefusedError, UsageError
 from onebaton.model.world import World
 from onebaton.planner import PlanView, plan_roll
 from onebaton.review.artefact import AnyArtefact, Artefact, essence
+from onebaton.review.compose import digest_rehearsal
 from onebaton.review.guard import PlanGuard, PlanInputs
 from onebaton.review.plan_file import PlanFile
 from onebaton.rollout.events import Event
 from onebaton.rollout.plan import Plan
-from onebaton.state.store import DirectoryStore, digest_of
+from onebaton.state.store import DirectoryStore
 from onebaton.usecases.observation import observe
 from onebaton.usecases.plan import Decision, read_settings
 
@@ -149,6 +150,6 @@ def _read_inputs(context: Context, artefact: Artefact) -> PlanInputs:
         known=image is not None,
         revoked=revoked.reason if revoked is not None else "",
         channel_digest=channel.digest if channel is not None else None,
-        rehearsal=digest_of(asdict(rehearsal)) if rehearsal is not None else "",
+        rehearsal=digest_rehearsal(rehearsal) if rehearsal is not None else "",
         state=context.platform.recorded(),
     )

@@ -51,6 +51,7 @@ from onebaton.usecases.rollout_steps import (
     UpdateNewNodes,
     UpgradeHypervisors,
 )
+from onebaton.usecases.workloads import LastTrials
 from onebaton.views import ReportView
 
 
@@ -162,7 +163,8 @@ class Rollout:
         self._earlier = context.notes.rollout.load()
         self._record = goal_of(decision.desired, context.clock.now(), decision.world, self._earlier)
         self._record = replace(self._record, lacking=self._list_lacking(), steps=self._numbers.ids)
-        self._notes: list[str] = [*decision.differences.follow_ups]
+        self._notes: list[str] = [*decision.effects, *decision.differences.follow_ups]
+        self._trials = LastTrials(context, decision.desired, change.resume_command)
         self._driver_notes: tuple[str, ...] = ()
         self._hosts = HostRun(change)
         self._first = FirstLook(change, decision, examined_at, self._record.lacking)
@@ -254,7 +256,7 @@ class Rollout:
             # Only right before the leader changes:
             UpgradeHypervisors(staging, self._first, self._hosts, self._guard.hosts),
             WaitForOperations(staging),
-            UpdateNewNodes(staging, self._first),
+            UpdateNewNodes(staging, self._first, self._trials),
         )
 
     def repair_database(self) -> None:
@@ -274,7 +276,7 @@ class Rollout:
         return outcome != "interrupted"
 
     def verify_cloud(self) -> None:
-        self._notes += self._change.verify_cloud()
+        self._notes += (*self._trials.warnings, *self._change.verify_cloud())
         self._hosts.require_no_failure(self._notes)
         alerts = filter(None, [self._change.alert])
         self._hooks.notify("finished", self._title, (*alerts, *self._driver_notes))

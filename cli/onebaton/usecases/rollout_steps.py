@@ -13,6 +13,7 @@ from onebaton.rollout.staging.state import LeaderChangeStep, StageStep
 from onebaton.usecases.change import Change, make_step_context
 from onebaton.usecases.first_look import FirstLook
 from onebaton.usecases.host_run import HostRun
+from onebaton.usecases.workloads import LastTrials
 
 #: A run repeats the hypervisors' pre-flight before their waves only after this time.
 PREFLIGHT_VALID_S = 1800.0
@@ -102,15 +103,20 @@ class UpgradeHypervisors(LeaderChangeStep):
 
 @dataclass
 class UpdateNewNodes(LeaderChangeStep):
-    """They get what the old leader has now: after all long waits, and after a postponement."""
+    """They get what the old leader has now: after all long waits, and after a postponement.
+
+    The trials come first, so that no edit is missed while they run.
+    """
 
     first: FirstLook
+    trials: LastTrials
     _is_done: bool = False
 
     def take(self, route: Itinerary) -> Clearance:
         if self._is_done:
             self._is_done = False
             return Clearance.GO
+        self.trials.run(route.world)
         self.first.require_nothing_added(route.world, is_current=self.first.is_current(FRESH_S))
         if (cloud := self.first.change.cloud) is not None:
             cloud.update_nodes(self.staging.desired, route)

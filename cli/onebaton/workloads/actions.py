@@ -78,7 +78,9 @@ def _update(cloud: Cloud, sample: Sample) -> Iterator[Element]:
     text = ElementTree.tostring(before, encoding="unicode")
     cloud.call(f"{kind}.update", sample.id, text, 0, user=sample.owner)
     changed = Element("update")
-    for name in sorted({one.path.split("/")[0] for one in list_differences(before, read_attributes())}):
+    for name in sorted(
+        {one.path.split("/")[0] for one in list_differences(before, read_attributes())}
+    ):
         ElementTree.SubElement(changed, name).text = "is changed"
     yield changed
 
@@ -134,7 +136,7 @@ def try_action(cloud: Cloud, action: Action, sample: Sample, first_id: int) -> O
 def _creating(cloud: Cloud, first_id: int) -> Iterator[None]:
     """Remove the block's VMs and networks after it. They hold addresses, images and quotas."""
     counters = ", ".join(f"('{table}', {first_id - 1})" for table in _CREATING)
-    cloud.call("system.sql", f"REPLACE INTO pool_control VALUES {counters}", False)
+    cloud.call("system.sql", f"REPLACE INTO pool_control VALUES {counters}", False)  # noqa: S608 - constants
     try:
         yield
     finally:

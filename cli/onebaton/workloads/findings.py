@@ -1,6 +1,6 @@
 """Which effects on the workloads refuse a rollout, and which are only shown. No I/O."""
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection
 
 from onebaton.config.inventory import is_accepted
 from onebaton.model.finding import Finding
@@ -8,23 +8,20 @@ from onebaton.model.losses import offer_losses
 from onebaton.views import EffectRow, WorkloadsView
 
 
-def refuse_effects(
-    view: WorkloadsView | None, accepted: Collection[str], *, is_cut_over: bool
-) -> Iterator[Finding]:
-    for row in view.effects if view else ():
-        if _blocks(row, accepted, is_cut_over=is_cut_over):
-            remedy = f"{row.remedy} To go on regardless: {offer_losses([row.id])}"
-            yield Finding("workload-affected", row.what, row.evidence, remedy, loss=row.id)
+def list_refusals(trials: WorkloadsView, accepted: Collection[str]) -> list[Finding]:
+    return [_make_finding(row) for row in trials.effects if _blocks(trials, row, accepted)]
 
 
-def list_warnings(
-    view: WorkloadsView | None, accepted: Collection[str], *, is_cut_over: bool
-) -> Iterator[str]:
-    for row in view.effects if view else ():
-        if not _blocks(row, accepted, is_cut_over=is_cut_over):
-            yield f"{row.what}: {row.evidence}"
+def list_warnings(trials: WorkloadsView, accepted: Collection[str]) -> list[str]:
+    shown = (row for row in trials.effects if not _blocks(trials, row, accepted))
+    return [f"{row.what}: {row.evidence}" for row in shown]
 
 
-def _blocks(row: EffectRow, accepted: Collection[str], *, is_cut_over: bool) -> bool:
-    """In a roll, another result is the purpose of a changed setting. A failure never is."""
-    return (row.is_failure or is_cut_over) and not is_accepted(row.id, accepted)
+def _blocks(trials: WorkloadsView, row: EffectRow, accepted: Collection[str]) -> bool:
+    """Without an upgrade, another result is the purpose of a change. A failure never is."""
+    return (row.is_failure or trials.is_upgrade) and not is_accepted(row.id, accepted)
+
+
+def _make_finding(row: EffectRow) -> Finding:
+    remedy = f"{row.remedy} To go on regardless: {offer_losses([row.id])}"
+    return Finding("workload-affected", row.what, row.evidence, remedy, loss=row.id)

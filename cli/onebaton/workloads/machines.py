@@ -83,7 +83,9 @@ def _deploy(cloud: Cloud, vm: Element) -> None:
     if (host := max(cloud.list_hosts(), key=rank, default=None)) is None:
         raise TrialError("the zone has no host")
     datastore = int(last.findtext("DS_ID", "-1")) if last is not None else -1
-    cloud.call("vm.deploy", int(vm.findtext("ID", "")), int(host.findtext("ID", "")), False, datastore, "")
+    cloud.call(
+        "vm.deploy", int(vm.findtext("ID", "")), int(host.findtext("ID", "")), False, datastore, ""
+    )
 
 
 def _parse_definition(text: str) -> Element:

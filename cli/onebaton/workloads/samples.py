@@ -6,8 +6,9 @@ from onebaton.node.database.mariadb import Session, sql
 from onebaton.node.database.tables import read_tables
 from onebaton.workloads.model import POOLS, USER, VM, Pool, Sample
 
-_NAMES = """O?ID NAME [UG]NAME DESCRIPTION LABELS DEPLOY_ID VMID UUID TEMPLATE_ID HOSTNAME SOURCE PATH
-    SET_HOSTNAME SSH_PUBLIC_KEY PASSWORD PASSWD LOGIN_TOKEN TOKEN_PASSWORD SERVICE_ID ROLE_NAME"""
+_NAMES = """O?ID NAME [UG]NAME DESCRIPTION LABELS DEPLOY_ID VMID UUID TEMPLATE_ID HOSTNAME SOURCE
+    PATH SET_HOSTNAME SSH_PUBLIC_KEY PASSWORD PASSWD LOGIN_TOKEN TOKEN_PASSWORD SERVICE_ID
+    ROLE_NAME"""
 _ADDRESSES = r"(?:\w+_)?(?:IP|IP6|IP6_\w+|MAC) PORT"
 _SIZES = r"(?:\w+_)?SIZE MEMORY MEMORY_MAX CPU \w+_MB"
 #: What has happened to an object, and what it is used by.

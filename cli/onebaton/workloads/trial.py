@@ -6,6 +6,7 @@ from functools import partial
 
 from onebaton.concurrency.parallel import in_background
 from onebaton.errors import DeadlineError, StepFailedError
+from onebaton.node.config.onecfg import version_of
 from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S
 from onebaton.ports import Reporter
 from onebaton.util.plural import plural
@@ -15,7 +16,7 @@ from onebaton.workloads.effects import Effects, count_objects
 from onebaton.workloads.model import Cloud, Sample
 from onebaton.workloads.samples import list_samples
 from onebaton.workloads.sandbox.sandboxes import Sandboxes
-from onebaton.workloads.sandbox.settings import digest_settings
+from onebaton.workloads.sandbox.settings import NEW, OLD, digest_settings
 
 #: Of more samples than this, those that stand for the fewest objects are not tried.
 MAX_SAMPLES = 5000
@@ -52,6 +53,7 @@ def try_workloads(sandboxes: Sandboxes, replica: str, known: Collection[str] = (
         effects=effects.list_rows() + _explain_left_out(left_out),
         not_covered=effects.list_not_covered(),
         tried=tuple(map(identify, samples)),
+        is_upgrade=version_of(settings[OLD]) != version_of(settings[NEW]),
     )
 
 
@@ -77,16 +79,20 @@ def compare(
 
 
 def _identify(settings: str, sample: Sample) -> str:
-    return hashlib.sha256(f"{settings} {sample.pool.kind} {sample.digest}".encode()).hexdigest()[:12]
+    return hashlib.sha256(f"{settings} {sample.pool.kind} {sample.digest}".encode()).hexdigest()[
+        :12
+    ]
 
 
-def _explain_untried(error: StepFailedError | DeadlineError, samples: Sequence[Sample]) -> EffectRow:
+def _explain_untried(
+    error: StepFailedError | DeadlineError, samples: Sequence[Sample]
+) -> EffectRow:
     count = sum(sample.count for sample in samples)
     return EffectRow(
         UNTRIED,
         f"it is unknown what the new nodes would do to {plural(count, 'object')}",
         "; ".join((error.message, *error.details)),
-        error.resolution,
+        error.resolution or "Run the same command again.",
         count,
         is_failure=True,
     )
@@ -99,7 +105,7 @@ def _explain_left_out(samples: Collection[Sample]) -> tuple[EffectRow, ...]:
     row = EffectRow(
         "workload:too-many",
         f"{plural(count, 'object')} would not be tried",
-        f"the cloud has more than {MAX_SAMPLES} groups of equal objects, and these are the smallest",
+        f"the cloud has more than {MAX_SAMPLES} groups of equal objects; these are the smallest",
         "Try those that matter in a clone (docs/clones.md).",
         count,
         is_failure=False,

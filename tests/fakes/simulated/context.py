@@ -20,6 +20,7 @@ from onebaton.definition.records import Definition
 from onebaton.definition.settings import list_settings
 from onebaton.node.config.configuration import Edited
 from onebaton.notes import Notes, open_notes
+from onebaton.views import WorkloadsView
 
 CONFIG = """\
 zone:
@@ -97,6 +98,7 @@ def context_class(cluster: SimulatedCluster, **ports: object) -> type[Context]:
         "lock_files": SimulatedLockFiles(cluster),
         "jobs": SimulatedJobs(),
         "isolation": SimpleNamespace(isolate=lambda _host, _outside: None),
+        "try_workloads": lambda _server, _node, _replica, _known: WorkloadsView(),
         "secret_files": NoSecretFiles(),
         "read_edited": lambda _host: Edited({}, {}, {}),
         **ports,

@@ -1,14 +1,17 @@
 """Virtual machines: created, deployed and ended in the database; nothing runs.
 
-A machine is running as soon as it is deployed, as with the real dummy drivers.
+A machine is running as soon as it is deployed, as with the real dummy drivers. Each boot
+writes its definition, which has only the machine type from the defaults of the driver.
 The real one keeps machines that have ended: their row stays, in state DONE.
 """
 
 from __future__ import annotations
 
 import json
+import re
 import time
 
+from onecore import places
 from onecore.template import Template, cdata
 from oned import objects
 from oned.calls import ACTION, INTERNAL, Arguments, Caller, Calls, Method, Refused, missing, reading
@@ -16,12 +19,19 @@ from oned.change_calls import ChangeCalls
 from oned.database import escape
 from oned.objects import KINDS
 
-_PENDING, _HOLD, _ACTIVE, _DONE = 1, 2, 3, 6
+_PENDING, _HOLD, _ACTIVE, _DONE, _POWEROFF = 1, 2, 3, 6, 8
 _LCM_INIT, _RUNNING = 0, 3
 _ENDED_BY_USER = 28
 """ACTION of a history record: terminated."""
 _KIND = KINDS["vm"]
-_ACTIONS = ("terminate", "terminate-hard", "hold", "release")
+_CHANGES = {
+    "hold": (_PENDING, _HOLD),
+    "release": (_HOLD, _PENDING),
+    "poweroff-hard": (_ACTIVE, _POWEROFF),
+    "resume": (_POWEROFF, _ACTIVE),
+}
+"""The state before and after each action that does not end a machine."""
+_ACTIONS = ("terminate", "terminate-hard", *_CHANGES)
 
 
 class MachineCalls:
@@ -107,6 +117,7 @@ class MachineCalls:
             )
             if not written:
                 raise Refused(ACTION, "")
+            _write_definition(oid)
             self._save(oid, _in_state(body, _ACTIVE, _RUNNING))
         return oid
 
@@ -117,11 +128,13 @@ class MachineCalls:
         with self._change.locks[_KIND.table]:
             body = self._change.body(_KIND, caller, oid)
             state = int(objects.element(body, "STATE"))
-            if action in ("hold", "release"):
-                before, after = (_PENDING, _HOLD) if action == "hold" else (_HOLD, _PENDING)
+            if action in _CHANGES:
+                before, after = _CHANGES[action]
                 if state != before:
                     raise Refused(ACTION, f"Wrong state to perform action {action!r}", oid)
-                self._save(oid, _in_state(body, after, _LCM_INIT))
+                if after == _ACTIVE:
+                    _write_definition(oid)
+                self._save(oid, _in_state(body, after, _RUNNING if after == _ACTIVE else _LCM_INIT))
                 return oid
             if state == _DONE:
                 raise Refused(ACTION, f"Wrong state to perform action {action!r}", oid)
@@ -149,6 +162,18 @@ class MachineCalls:
         rows = self._store.read(f"SELECT body FROM history WHERE vid = {oid} ORDER BY seq")
         records = "".join(str(row[0]) for row in rows)
         return body.removesuffix("</VM>") + f"<HISTORY_RECORDS>{records}</HISTORY_RECORDS></VM>"
+
+
+def _write_definition(oid: int) -> None:
+    here = places.find()
+    defaults = here.etc / "vmm_exec" / "vmm_exec_kvm.conf"
+    found = re.search(r'MACHINE\s*=\s*"(\w+)"', defaults.read_text() if defaults.exists() else "")
+    machine = f" machine='{found[1]}'" if found else ""
+    directory = here.var / "vms" / str(oid)
+    directory.mkdir(parents=True, exist_ok=True)
+    (directory / "deployment.0").write_text(
+        f"<domain><name>one-{oid}</name><os><type{machine}>hvm</type></os></domain>"
+    )
 
 
 def _in_state(body: str, state: int, lcm_state: int) -> str:

@@ -1,8 +1,8 @@
 """Runs the old and the new release side by side on a node, where they can reach nothing.
 
 A sandbox is a root directory with the programs and the configuration of one front-end. So the old
-release is the one that production runs, whatever its system and its packages. A sandbox has no shell
-and no ssh, its drivers are simulated, and a firewall confines its user to its own ports.
+release is the one that production runs, whatever its system and its packages. A sandbox has no
+shell and no ssh, its drivers are simulated, and a firewall confines its user to its own ports.
 """
 
 import contextlib
@@ -16,7 +16,7 @@ from onebaton import shell
 from onebaton.concurrency.parallel import in_background
 from onebaton.model.node import SshTarget
 from onebaton.node.access.archives import read_archive
-from onebaton.node.config.configuration import Files, pack_files, read_files
+from onebaton.node.config.configuration import BASIS, Files, pack_files, read_files
 from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S, NewNodes
 from onebaton.ports import Reporter
 from onebaton.workloads.model import Cloud, Sample
@@ -28,6 +28,7 @@ from onebaton.workloads.sandbox.settings import (
     DIRECTORY,
     NEW,
     OLD,
+    ONED_CONF,
     Login,
     Place,
     make_files,
@@ -51,9 +52,16 @@ class Sandboxes:
         return {OLD: self.server, NEW: self.node}
 
     def read_settings(self) -> dict[Place, Files]:
-        script = f"cd /; tar -c -f - --dereference --ignore-failed-read {' '.join(DECISIVE)}"
+        """The node's ``oned.conf`` is the one that it gets when it is next configured."""
+        basis = BASIS[ONED_CONF]
+        script = (
+            f"cd /; tar -c -f - --dereference --ignore-failed-read {basis} {' '.join(DECISIVE)}"
+        )
         read = partial(read_archive, self.nodes.ssh, script=script, what="reading oned.conf")
-        return {place: read_files(read(host)) for place, host in self._machines.items()}
+        old, new = read_files(read(self.server)), read_files(read(self.node))
+        old.pop(basis, None)
+        new[ONED_CONF] = new.pop(basis, new[ONED_CONF])
+        return {OLD: old, NEW: new}
 
     def remove(self) -> None:
         script = self.nodes.script(

@@ -13,8 +13,9 @@ DIRECTORY = "/var/lib/onebaton/trial"
 #: In MariaDB.
 ACCOUNT = "onebaton_trial"
 ONED_CONF, FLOW_CONF = "etc/one/oned.conf", "etc/one/oneflow-server.conf"
+VERSION = "var/lib/one/remotes/VERSION"
 #: The files and directories that decide what ``oned`` and OneFlow make of an object.
-DECISIVE = (ONED_CONF, FLOW_CONF, "etc/one/vmm_exec", "var/lib/one/remotes/VERSION")
+DECISIVE = (ONED_CONF, FLOW_CONF, "etc/one/vmm_exec", VERSION)
 
 _DRIVERS = "usr/local/lib/onebaton"
 #: The drivers that report success. All others answer nothing: monitoring, hooks, the scheduler.

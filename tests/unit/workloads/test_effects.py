@@ -1,0 +1,139 @@
+"""Which differences between two releases are reported, and how."""
+
+from xml.etree.ElementTree import fromstring
+
+import pytest
+
+from onebaton.views import WorkloadsView
+from onebaton.workloads.actions import ACTIONS, Outcome
+from onebaton.workloads.differences import Difference, list_differences
+from onebaton.workloads.effects import HARMLESS, Effects
+from onebaton.workloads.findings import list_refusals, list_warnings
+from onebaton.workloads.model import VM, VM_TEMPLATE, Sample
+
+BOOT, INSTANTIATE = ACTIONS[:2]
+LEDGER = Sample(VM, 7, "ann", 210, ("ledger", "web-1", "web-2"), "a")
+MAIL = Sample(VM, 9, "ann", 2, ("mail", "relay"), "b")
+TEMPLATE = Sample(VM_TEMPLATE, 0, "ann", 1, ("web",), "c")
+
+
+def outcome(xml: str = "", error: str = "") -> Outcome:
+    return Outcome(fromstring(f"<results>{xml}</results>"), error)
+
+
+def domain(xml: str) -> Outcome:
+    return outcome(f"<definition><domain>{xml}</domain></definition>")
+
+
+def record(xml: str) -> Outcome:
+    return outcome(f"<VM><TEMPLATE>{xml}</TEMPLATE></VM>")
+
+
+def compare(old: Outcome, new: Outcome, action=BOOT, samples=(LEDGER,)):
+    effects = Effects()
+    for sample in samples:
+        effects.add(action, sample, old, new)
+    return effects.list_rows()
+
+
+def differences(old: str, new: str) -> list[Difference]:
+    return [*list_differences(fromstring(f"<r>{old}</r>"), fromstring(f"<r>{new}</r>"))]
+
+
+def test_layout_and_the_order_of_other_names_are_no_difference():
+    assert differences("<a x='1' y='2'>t</a><b/>", "\n<b></b> <a y='2' x='1'> t </a>") == []
+
+
+def test_two_devices_that_change_places_differ():
+    one, other = "<nic mac='1'/>", "<nic mac='2'/>"
+    assert {found.path for found in differences(one + other, other + one)} == {"nic/@mac"}
+
+
+def test_an_added_element_is_one_difference_also_beside_equal_ones():
+    port = "<port bus='usb'><alias>a</alias></port>"
+    assert differences(port * 2, port * 3) == [Difference("port", None, "bus=usb alias=a")]
+
+
+def test_another_chipset_is_one_cause_with_its_consequences():
+    disk = "<disk><target dev='hda' bus='{}'/></disk>"
+    old = domain(f"<os><type/></os><devices>{disk.format('ide')}</devices>")
+    new = domain(
+        f"<os><type machine='q35'/></os><devices>{disk.format('sata')}<pci-controller/></devices>"
+    )
+    (row,) = compare(old, new, samples=(LEDGER, MAIL))
+    assert (row.id, row.count, row.is_failure) == ("workload:chipset", 212, False)
+    assert row.what == "212 VMs would boot with another chipset"
+    assert row.evidence == "ledger, mail, web-1 and 209 more (not set → q35)"
+
+
+def test_a_difference_that_no_list_knows_is_reported():
+    (row,) = compare(domain("<features/>"), domain("<features><pmu state='off'/></features>"))
+    assert (row.id, row.count) == ("workload:domain/features/pmu", 210)
+
+
+def test_only_a_new_vm_may_get_another_address_and_never_another_prefix():
+    old, new, foreign = (
+        record(f"<NIC><IP>192.0.2.{last}</IP><MAC>{prefix}:c0:00:02:0{last}</MAC></NIC>")
+        for prefix, last in (("02:00", 1), ("02:00", 2), ("02:4e", 2))
+    )
+    assert compare(old, new, INSTANTIATE, [TEMPLATE]) == ()
+    assert len(compare(old, new)) == 2
+    assert [row.id for row in compare(old, foreign, INSTANTIATE, [TEMPLATE])] == [
+        "workload:VM/TEMPLATE/NIC/MAC"
+    ]
+
+
+def test_an_empty_attribute_may_come_but_a_value_may_not_go():
+    assert compare(record("<CONTEXT/>"), record("<CONTEXT><ETH0_ROUTES/></CONTEXT>")) == ()
+    assert compare(record("<CONTEXT><A>1</A></CONTEXT>"), record("<CONTEXT><A/></CONTEXT>"))
+
+
+@pytest.mark.parametrize(
+    "xml",
+    [
+        "<CONTEXT><X>{}</X></CONTEXT>",
+        "<GRAPHICS><PASSWD>{}</PASSWD></GRAPHICS>",
+        "<RAW><DATA>{}</DATA></RAW>",
+    ],
+)
+def test_values_that_may_be_secret_are_not_shown(xml):
+    rows = (
+        *compare(record(xml.format("hunter2")), record(xml.format("hunter3"))),
+        *compare(record(xml.format("hunter2")), record("")),
+    )
+    assert len(rows) == 2
+    assert "hunter" not in repr(rows)
+
+
+def test_errors_that_differ_in_numbers_and_names_are_one_cause():
+    effects = Effects()
+    effects.add(BOOT, LEDGER, outcome(), outcome(error="[one.vm.action] VM 7 has no image 'a'"))
+    effects.add(BOOT, MAIL, outcome(), outcome(error="[one.vm.action] VM 9 has no image 'b'"))
+    (row,) = effects.list_rows()
+    assert (row.what, row.is_failure) == ("212 VMs would fail to boot", True)
+
+
+@pytest.mark.parametrize("new", [outcome(error="no quota"), outcome("<VM/>")])
+def test_what_failed_before_is_no_finding_but_is_named(new):
+    effects = Effects()
+    effects.add(BOOT, MAIL, outcome(error="no quota"), new)
+    assert effects.list_rows() == ()
+    assert ["mail, relay (no quota)" in line for line in effects.list_not_covered()] == [True]
+
+
+@pytest.mark.parametrize(("is_upgrade", "refused"), [(True, 2), (False, 1)])
+def test_a_failure_always_refuses_and_a_difference_in_an_upgrade(is_upgrade, refused):
+    rows = (*compare(outcome(), outcome(error="no")), *compare(domain(""), domain("<pm/>")))
+    trials = WorkloadsView(effects=rows, is_upgrade=is_upgrade)
+    refusals = list_refusals(trials, ())
+    assert (len(refusals), len(list_warnings(trials, ()))) == (refused, 2 - refused)
+    accepted = [finding.loss for finding in refusals]
+    assert (list_refusals(trials, accepted), len(list_warnings(trials, accepted))) == ([], 2)
+
+
+def test_no_harmless_entry_covers_a_devices_loss():
+    lost = [
+        Difference(f"definition/domain/devices/{name}", "type=file", None)
+        for name in ("disk", "cdrom", "interface", "hostdev")
+    ]
+    assert not any(entry.covers(one, is_new=True) for entry in HARMLESS for one in lost)
