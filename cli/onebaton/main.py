@@ -18,6 +18,7 @@ from onebaton.errors import OnebatonError, Status, UsageError, explaining_disk_e
 #: By task, the first word of each command: its module in ``onebaton.commands``, and its help.
 GROUPS = {
     "Upgrade a zone, in this order": {
+        "assess": ("zone", "report what a release would do to your VMs; needs no setup"),
         "adopt": ("zone", "write the cluster.yaml of an existing zone"),
         "bake": ("images", "bake an image of a front-end, and test it"),
         "rehearse": ("cutover", "try the upgrade on a copy of the zone's database"),

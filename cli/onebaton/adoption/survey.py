@@ -116,9 +116,30 @@ class ForeignZone:
         return count if count % 2 else count + 1
 
 
-def survey_zone(
-    access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporter, password: Secret
-) -> ForeignZone:
+@dataclass(frozen=True, slots=True)
+class ZoneMachines:
+    """The first things that are read of a zone; see :class:`ForeignZone`."""
+
+    zone: Zone
+    is_solo: bool
+    leader: Server | None
+    machines: Mapping[str, ForeignMachine]
+    unread: Mapping[str, str]
+    host: SshTarget
+
+    @property
+    def machine(self) -> ForeignMachine:
+        return self.machines[self.host.name]
+
+    @property
+    def least_busy(self) -> SshTarget:
+        """A follower that was read, or else the leader."""
+        hosts = (SshTarget(server.name, server.address) for server in self.zone.servers)
+        return next((h for h in hosts if h.name in self.machines and h != self.host), self.host)
+
+
+def read_zone_machines(access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporter) -> ZoneMachines:
+    """Raises an error unless a machine can be read, and onebaton supports all that were."""
     zone = api.zone(access.endpoint)
     is_solo = api.raft_status(access.endpoint).state is RaftState.SOLO
     if is_solo or not zone.servers:
@@ -141,8 +162,17 @@ def survey_zone(
         )
     read = [host for host in hosts if host.name in machines]
     host = next((host for host in read if leader and host.name == leader.name), read[0])
-    machine = machines[host.name]
     _require_supported(machines)
+    return ZoneMachines(zone, is_solo, leader, machines, unread, host)
+
+
+def survey_zone(
+    access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporter, password: Secret
+) -> ForeignZone:
+    found = read_zone_machines(access, api, ssh, reporter)
+    machines, host, machine = found.machines, found.host, found.machine
+    hosts = [SshTarget(server.name, server.address) for server in found.zone.servers]
+    read = [one for one in hosts if one.name in machines]
     database = machine.settings.get("DB/DB_NAME", "opennebula")
     vips = [str(vip.ip) for _, vip in vips_of(machine)]
     all_facts = _read_facts(ssh, read, vips, database)
@@ -159,7 +189,7 @@ def survey_zone(
         taken |= {address.ip for _, address in (*other.addresses, *vips_of(other))}
     taken |= {address for address in (*listed, _address(machine.gateway)) if address is not None}
     free = [address for address in addresses if address not in taken]
-    solo = survey_solo(ssh, host, machine, own, free) if is_solo else None
+    solo = survey_solo(ssh, host, machine, own, free) if found.is_solo else None
     reporter.progress("taking the inventory of the machines")
     leader_first = sorted(read, key=host.__ne__)
     inventory = take(ssh, leader_first, database, open_scanner(ssh, read, password))
@@ -171,10 +201,10 @@ def survey_zone(
         references += find_references(ssh, leader_first, database=database, vips=vips, paths=paths)
     return ForeignZone(
         access=access,
-        zone=zone,
-        leader=leader,
+        zone=found.zone,
+        leader=found.leader,
         machines=machines,
-        unread=unread,
+        unread=found.unread,
         host=host,
         all_facts=all_facts,
         free=tuple(address for address in free if solo is None or address != solo.vip.ip),

@@ -1,9 +1,9 @@
-"""``init``, ``adopt``, ``inventory``, ``config``, ``bootstrap``, ``destroy`` and ``version``."""
+"""The commands that describe, create and destroy a zone, such as ``assess`` and ``adopt``."""
 
 from pathlib import Path
 from typing import Annotated, Literal
 
-from typer import Argument, Option
+from typer import Argument, Exit, Option
 
 from onebaton import __version__, usecases
 from onebaton.commands.framework import (
@@ -18,13 +18,24 @@ from onebaton.commands.framework import (
     pending_if,
     print_lines,
 )
+from onebaton.errors import Status
 from onebaton.options import DEFAULT_CONFIG, NEWEST_RELEASE, Options
-from onebaton.report.console import to_json
+from onebaton.report.console import show, to_json
 
 app = new_app()
 config_app = new_app()
 app.add_typer(config_app, name="config", help="Check a cluster.yaml, or print its JSON Schema.")
 Force = Annotated[bool, Option("--force", help="Overwrite existing files.")]
+Endpoint = Annotated[
+    str,
+    Argument(metavar="ADDRESS", help="The zone's address: a host, or http://10.0.0.100:2633/RPC2."),
+]
+PasswordFile = Annotated[Path, Option(help="File whose first line is the user's password.")]
+User = Annotated[str, Option(help="OpenNebula's administrator.")]
+SshUser = Annotated[str, Option(help="User on the machines.")]
+SshPort = Annotated[int, Option(help="Port of sshd there.")]
+SshKey = Annotated[Path, Option(help="Private key; the public key is beside it (.pub).")]
+DEFAULT_KEY = Path("~/.ssh/id_ed25519")
 
 
 @app.command()
@@ -71,21 +82,51 @@ def init(
 
 
 @app.command()
-def adopt(
-    endpoint: Annotated[
-        str,
-        Argument(
-            metavar="ADDRESS", help="The zone's address: a host, or http://10.0.0.100:2633/RPC2."
-        ),
-    ],
+def assess(
+    endpoint: Endpoint,
     *,
-    password_file: Annotated[Path, Option(help="File whose first line is the user's password.")],
-    user: Annotated[str, Option(help="OpenNebula's administrator.")] = "oneadmin",
-    ssh_user: Annotated[str, Option(help="User on the machines.")] = "root",
-    ssh_port: Annotated[int, Option(help="Port of sshd there.")] = 22,
-    ssh_key: Annotated[
-        Path, Option(help="Private key; the public key is beside it (.pub).")
-    ] = Path("~/.ssh/id_ed25519"),
+    password_file: PasswordFile,
+    user: User = "oneadmin",
+    ssh_user: SshUser = "root",
+    ssh_port: SshPort = 22,
+    ssh_key: SshKey = DEFAULT_KEY,
+    version: Annotated[
+        str, Option(help="Release to assess: 7.4.0, or 7.4 for its newest.")
+    ] = NEWEST_RELEASE,
+    repository: Annotated[
+        str | None,
+        Option(help="URL or local directory of its packages. Default: that of the servers."),
+    ] = None,
+    repository_login: Annotated[
+        Path | None, Option(help="File with USER:PASSWORD, if the repository needs a login.")
+    ] = None,
+    plain: Annotated[
+        bool | None,
+        Option(help="Log lines, or a live line; by default a live line on a terminal only."),
+    ] = None,
+    json: Annotated[bool, Option("--json", help="The result as JSON.")] = False,
+) -> None:
+    """Report what a release would do to a zone's VMs, templates, services and hypervisors.
+
+    The zone is only read, and needs no cluster.yaml. Both releases run on this machine, in a
+    container without a network. The status is 4 if a problem would block a rollout.
+    """
+    access = usecases.assess.Access(endpoint, user, password_file, ssh_user, ssh_port, ssh_key)
+    release = usecases.assess.Release(version, repository, repository_login)
+    view = usecases.assess.assess(access, release, plain=plain)
+    show(view, as_json=json)
+    raise Exit(Status.REFUSED if view.blocked else Status.OK)
+
+
+@app.command()
+def adopt(
+    endpoint: Endpoint,
+    *,
+    password_file: PasswordFile,
+    user: User = "oneadmin",
+    ssh_user: SshUser = "root",
+    ssh_port: SshPort = 22,
+    ssh_key: SshKey = DEFAULT_KEY,
     platform: Annotated[
         PlatformName | None,
         Option(

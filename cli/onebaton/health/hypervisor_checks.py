@@ -135,6 +135,13 @@ def find_removed_drivers(
             yield replace(found, id="drivers-removed")
 
 
+def judge_hypervisors(survey: CloudSurvey, target: str, *, running: str) -> Iterator[Finding]:
+    """The checks that need no ``cluster.yaml``: removed drivers, and the hypervisors' systems."""
+    yield from _judge_drivers(survey, target, running=running, accepted=())
+    yield from _judge_systems(survey, target)
+    yield from _not_reached(survey)
+
+
 def list_remaining_work(survey: CloudSurvey, release: str) -> tuple[str, ...]:
     """What is left to do once the zone runs a release, in its order, as notes of a report."""
     results = (

@@ -10,6 +10,7 @@ if TYPE_CHECKING:
     from onebaton.usecases import (
         abort,
         adopt,
+        assess,
         backup,
         bake,
         bootstrap,

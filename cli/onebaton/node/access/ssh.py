@@ -59,6 +59,7 @@ class Ssh:
     :param deadline_factor: multiplies the deadline of :meth:`run`, and those of the connection.
     :param resolve: returns the address to connect to for a host name.
     :param node_user: the user on the machines that onebaton created, if not the configured one.
+    :param proxies: a ``ProxyCommand`` for each address that no network leads to.
     """
 
     def __init__(
@@ -70,6 +71,7 @@ class Ssh:
         deadline_factor: float = 1.0,
         resolve: Callable[[str], str] = str,
         node_user: str | None = None,
+        proxies: Mapping[str, str] | None = None,
     ) -> None:
         process.require_program("ssh", package="the Debian package openssh-client")
         self._config = config
@@ -80,6 +82,7 @@ class Ssh:
         self._host_key = host_key
         self.resolve = resolve
         self._node_user = node_user or config.user
+        self._proxies = proxies or {}
         # A short directory, because a socket's path may have 107 bytes at most.
         _sweep(SOCKETS)
         self._sockets = Path(tempfile.mkdtemp(prefix=SOCKETS_PREFIX, dir=SOCKETS))
@@ -258,6 +261,8 @@ class Ssh:
         own = {"HostKeyAlias": _alias(host), "ControlPath": str(self._socket(host))}
         if (address := self.resolve(host.address)) != host.address:
             own["HostName"] = address
+        if host.address in self._proxies:
+            own["ProxyCommand"] = self._proxies[host.address]
         return self._options_with(own)
 
     def _options_with(self, own: Mapping[str, str]) -> list[str]:

@@ -160,7 +160,7 @@ class PodmanTrial:
 
 @contextlib.contextmanager
 def boot_container(
-    podman: Podman, image: str, *, cluster: str, memory_mib: int = 0
+    podman: Podman, image: str, *, cluster: str, memory_mib: int = 0, lifetime_s: int = LIFETIME_S
 ) -> Iterator[PodmanTrial]:
     """Run a temporary trial container without a network; ``memory_mib`` 0 means unlimited."""
     name = f"onebaton-trial-{secrets.token_hex(4)}"
@@ -169,7 +169,7 @@ def boot_container(
             [
                 *("run", "--detach", "--rm", "--pull", "never", "--name", name),
                 *("--hostname", name, "--network", "none", "--systemd", "always"),
-                *("--cap-add", "NET_ADMIN,NET_RAW", "--timeout", str(LIFETIME_S)),
+                *("--cap-add", "NET_ADMIN,NET_RAW", "--timeout", str(lifetime_s)),
                 *((f"--memory={memory_mib}m",) if memory_mib else ()),
                 *("--label", f"onebaton.trial={cluster}", image, "/sbin/init"),
             ],

@@ -1,0 +1,25 @@
+"""An assessment on the terminal: its result first, then each finding with its remedy."""
+
+from onebaton.report.parts import Line, Parts
+from onebaton.report.rehearsal import describe_tried, list_lines
+from onebaton.util.plural import plural
+from onebaton.views import AssessmentView
+
+
+def describe_assessment(view: AssessmentView) -> Parts:
+    problems = sum(row.blocks for row in view.rows)
+    result = f"{plural(problems, 'problem')} to solve first" if problems else "nothing blocks it"
+    title = f"zone {view.zone_name}, OpenNebula {view.from_version} → {view.to_version}: {result}"
+    yield Line(title, "bold red" if problems else "bold green")
+    yield describe_tried(view.workloads)
+    for row in view.rows:
+        kind, colour = ("problem", "red") if row.blocks else ("warning", "yellow")
+        yield ""
+        yield Line(f"{kind}: {row.what}", colour, "", "  ")
+        yield Line(row.evidence, "", "  ", "  ")
+        yield Line(row.remedy, "", "  → ", "    ")
+    if view.workloads.not_covered:
+        yield ""
+        yield from list_lines("not covered by the trials", view.workloads.not_covered)
+    yield ""
+    yield "production is unchanged; to prepare the upgrade: `onebaton adopt`"

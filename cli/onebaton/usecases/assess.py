@@ -1,0 +1,173 @@
+"""``assess``: what a release would do to a cloud. It needs no ``cluster.yaml``, and no address."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+from urllib.parse import urlsplit
+
+from onebaton.adoption.assessed import DIRECTORY, Release, write_settings
+from onebaton.adoption.survey import Access, ZoneMachines, read_zone_machines
+from onebaton.config.schema import SshConfig
+from onebaton.config.types import SecretSource
+from onebaton.context import Context
+from onebaton.errors import OnebatonError, RefusedError
+from onebaton.health.fault_checks import judge_faults
+from onebaton.health.fault_search import search_faults
+from onebaton.health.hypervisor_checks import judge_hypervisors
+from onebaton.model.finding import Finding, Verdict
+from onebaton.model.image import Image
+from onebaton.model.node import SshTarget
+from onebaton.model.world import Health, Member
+from onebaton.model.zone import SOLO_ID, Server
+from onebaton.node.access.names import ServerNames
+from onebaton.node.access.ssh import Ssh
+from onebaton.node.config import hardware
+from onebaton.node.config.inherit import NodeSources
+from onebaton.node.config.overlay.model import Overlay
+from onebaton.node.database.mariadb import SLOWEST_BYTES_S
+from onebaton.options import Options
+from onebaton.platform.podman.images import Podman
+from onebaton.platform.podman.offline import boot_offline
+from onebaton.ports import Reporter
+from onebaton.report.console import open_reporter
+from onebaton.state.secrets import resolve
+from onebaton.usecases.adopt import check_access, require_bakeable
+from onebaton.usecases.bake import bake
+from onebaton.views import AssessmentRow, AssessmentView, EffectRow, WorkloadsView
+from onebaton.zone.api import OneZone, session_of
+
+__all__ = ["Access", "Release"]
+
+#: The mounts of the old servers are left out: the node could not reach them.
+_NO_MOUNTS = "/etc/fstab"
+
+
+def assess(access: Access, release: Release, *, plain: bool | None) -> AssessmentView:
+    """Production is only read. The new release runs in a container on this machine."""
+    require_bakeable(release.version)
+    access = check_access(access)
+    with open_reporter(plain=plain) as reporter:
+        names = ServerNames(_ssh_settings(access), urlsplit(access.endpoint).hostname or "")
+        found, options = _read_zone(access, release, names, reporter)
+        with Context(options, reporter, lambda _question, _word: None) as context:
+            context.server_names = names
+            image = bake(context, force=False)
+            rows, trials = _try_release(context, found, image)
+            findings = _examine_cloud(context, access, found)
+            rows += [_describe(one) for one in findings if one.verdict is not Verdict.OK]
+    return AssessmentView(
+        zone_name=found.zone.name,
+        from_version=found.machine.version,
+        to_version=image.version,
+        blocked=any(row.blocks for row in rows),
+        rows=tuple(sorted(rows, key=lambda row: not row.blocks)),
+        workloads=replace(trials, tried=()),
+    )
+
+
+def _ssh_settings(access: Access) -> SshConfig:
+    return SshConfig(user=access.ssh_user, port=access.ssh_port, key=access.ssh_key)
+
+
+def _open_ssh(settings: SshConfig, names: ServerNames, proxies: dict[str, str]) -> Ssh:
+    return Ssh(
+        settings,
+        known_hosts=DIRECTORY.parent / "known_hosts",
+        host_key=lambda _identity: "",
+        resolve=lambda name: name if name in proxies else names.resolve(name),
+        node_user="root",
+        proxies=proxies,
+    )
+
+
+def _read_zone(
+    access: Access, release: Release, names: ServerNames, reporter: Reporter
+) -> tuple[ZoneMachines, Options]:
+    source = SecretSource(file=access.password_file)
+    session = session_of(access.user, resolve(source, key="--password-file", reporter=reporter))
+    zone_id = OneZone(session).settings(access.endpoint).zone_id
+    api = OneZone(session, zone_id=zone_id, resolve=names.resolve)
+    with _open_ssh(_ssh_settings(access), names, {}) as ssh:
+        found = read_zone_machines(access, api, ssh, reporter)
+        return found, Options(write_settings(access, release, found, ssh))
+
+
+@dataclass
+class _Sources(NodeSources):
+    overlay: Overlay
+
+    def find_overlay(self, _host: SshTarget, /) -> Overlay | None:
+        return self.overlay
+
+
+def _try_release(
+    context: Context, found: ZoneMachines, image: Image
+) -> tuple[list[AssessmentRow], WorkloadsView]:
+    """The node takes the release's new defaults, so that the report shows what they would do."""
+    config, server = context.config, found.least_busy
+    key = config.ssh.key.with_name(f"{config.ssh.key.name}.pub").read_text().strip()
+    podman = Podman(config.local_directory / "podman")
+    context.reporter.progress(f"starting {image.short} in a container without a network")
+    with boot_offline(podman, image.name, cluster=config.zone.name, key=key) as offline:
+        node, proxies = offline.host, {offline.host.address: offline.proxy}
+        context.ssh = context.enter_context(_open_ssh(config.ssh, context.server_names, proxies))
+        defaults = hardware.list_new_defaults(context.read_edited(server), image.version)
+        frontends = replace(context.frontends, sources=_Sources(hardware.take(defaults)))
+        frontends.wait_ready(node, timeout_s=config.timeouts.boot_s)
+        context.reporter.progress(f"copying the configuration and the database of {server.name}")
+        frontends.secrets.copy_secrets(server, [node])
+        inherit = partial(frontends.configuration.inherit_configuration, server, [node])
+        rows, accepted = [], {_NO_MOUNTS}
+        while True:
+            try:
+                inherit(accepted=accepted)
+                break
+            except RefusedError as error:
+                if accepted.issuperset(error.losses):
+                    raise
+                accepted.update(error.losses)
+                rows.append(_describe_refusal(error))
+        size = frontends.facts(server).database_bytes
+        frontends.database.seed(
+            server, [node], timeout_s=config.timeouts.seed_s + size / SLOWEST_BYTES_S
+        )
+        timeout_ms = config.oned.election_timeout_ms
+        frontends.configuration.configure(node, server_id=SOLO_ID, election_timeout_ms=timeout_ms)
+        trials = context.try_workloads(server, node, config.database.name, ())
+        context.ssh.disconnect(node)
+    return [*(_describe_effect(row, defaults) for row in trials.effects), *rows], trials
+
+
+def _examine_cloud(context: Context, access: Access, found: ZoneMachines) -> Iterator[Finding]:
+    """The doctor's findings about hypervisors, drivers and the release's known faults."""
+    running, target = found.machine.version, context.config.image.version
+    server = Server(SOLO_ID, found.host.name, context.endpoint(found.host.address))
+    server = server if found.leader is not None else replace(server, endpoint=access.endpoint)
+    leader = Member(server, Health.HEALTHY, facts=context.frontends.facts(found.host))
+    context.reporter.progress("examining the hypervisors, and searching for known faults")
+    yield from judge_hypervisors(context.cloud.survey(leader, log_in=True), target, running=running)
+    impacts = search_faults(
+        partial(context.cloud.read_pool, leader), running=running, target=target
+    )
+    yield from judge_faults(impacts, target)
+
+
+def _describe(found: Finding) -> AssessmentRow:
+    what = found.what or f"{', '.join(found.subjects)} could not be checked"
+    return AssessmentRow(found.loss or found.id, found.blocks, what, found.evidence, found.remedy)
+
+
+def _describe_refusal(error: OnebatonError) -> AssessmentRow:
+    evidence = "; ".join(error.details)
+    return AssessmentRow(error.losses[0], True, error.message, evidence, error.resolution or "")
+
+
+def _describe_effect(row: EffectRow, defaults: Sequence[hardware.NewDefault]) -> AssessmentRow:
+    for default in defaults:
+        if row.id == default.effect_id:
+            remedy = (
+                "A rollout by onebaton prevents that. After an upgrade in place, remove "
+                f"{default.key} from /{hardware.FILE} before any VM boots."
+            )
+            return AssessmentRow(row.id, False, row.what, row.evidence, remedy)
+    return AssessmentRow(row.id, True, row.what, row.evidence, row.remedy)
