@@ -41,6 +41,7 @@ nav:
   - Upgrade:
       - Checklist: upgrade-day.md
       - Without internet access: offline.md
+      - VMs, templates and services: workloads.md
       - Inventory: inventory.md
       - Cron jobs and timers: jobs.md
       - Firewall: firewall.md

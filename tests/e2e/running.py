@@ -29,7 +29,11 @@ class Outcome:
 
 
 def run(
-    argv: list[str], *, env: dict[str, str] | None = None, timeout_s: float = PATIENCE_S
+    argv: list[str],
+    *,
+    env: dict[str, str] | None = None,
+    cwd: Path | None = None,
+    timeout_s: float = PATIENCE_S,
 ) -> Outcome:
     """Run a command without a terminal, to its end."""
     done = subprocess.run(
@@ -39,6 +43,7 @@ def run(
         text=True,
         timeout=timeout_s,
         env=env,
+        cwd=cwd,
         check=False,
     )
     return Outcome(done.returncode, done.stdout, done.stderr)

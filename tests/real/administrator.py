@@ -57,11 +57,22 @@ class Administrator:
             outcome = command.finish()
             self.record(argv, outcome, status=outcome.status)
 
+    def assess(self, version: str, *options: str, status: int) -> Outcome:
+        """In the lab's directory, with the lab's packages."""
+        repository = str(self.packages.repository(version)["url"])
+        argv = self._address("assess", "--version", version, "--repository", repository, *options)
+        outcome = run(argv, cwd=self.estate.folder, timeout_s=COMMAND_TIMEOUT_S)
+        return self.record(argv, outcome, status=status)
+
     def adopt_command(self, *options: str) -> list[str]:
+        return self._address("adopt", "--out", str(self.config), "--force", *options)
+
+    def _address(self, command: str, *options: str) -> list[str]:
+        """A command that gets the zone's address and logins instead of ``cluster.yaml``."""
         estate = self.estate
         return [
-            *(str(Path(sys.executable).parent / "onebaton"), "adopt"),
-            *(estate.own_address or estate.vips[0], "--out", str(self.config), "--force"),
+            *(str(Path(sys.executable).parent / "onebaton"), command),
+            estate.own_address or estate.vips[0],
             *("--password-file", str(estate.folder / "oneadmin_password")),
             *("--ssh-key", str(estate.folder / "ssh_key")),
             *options,

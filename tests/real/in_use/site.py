@@ -141,10 +141,14 @@ class Site:
     def read_service(self, number: int) -> dict:
         return json.loads(self.read("document", number).findtext("TEMPLATE/BODY"))
 
+    @property
+    def _flow_address(self) -> str:
+        return self.estate.own_address or self.estate.vips[0]
+
     def ask_flow(self, method: str, path: str, body: dict | None = None) -> requests.Response:
         with requests.Session() as client:
             client.trust_env = False
-            url = f"http://{self.estate.vips[0]}:2474{path}"
+            url = f"http://{self._flow_address}:{PORTS['OneFlow']}{path}"
             answer = client.request(method, url, json=body, auth=(USER, PASSWORD), timeout=120)
         assert answer.ok, answer.text
         return answer
@@ -226,7 +230,7 @@ class Site:
 
     def wait_for_flow(self) -> None:
         """A new leader starts it after it has announced the virtual IP."""
-        is_up = partial(answers, self.estate.vips[0], PORTS["OneFlow"])
+        is_up = partial(answers, self._flow_address, PORTS["OneFlow"])
         wait_until("OneFlow", is_up, timeout_s=TIMEOUT_S, interval_s=1)
 
     def register_service(self, name: str, size: int) -> None:

@@ -102,6 +102,13 @@ def adopt_as_hosts(
     :param options: of the rehearsal.
     :param decide: changes the section ``inventory``.
     """
+    adopt_and_bake(administrator, version, decide)
+    administrator.onebaton("rehearse", *options)
+
+
+def adopt_and_bake(
+    administrator: Administrator, version: str, decide: Callable[[dict], None] = lambda _: None
+) -> None:
     estate = administrator.estate
     front_ends = estate.addresses(HAND_BUILT)[: estate.size]
     administrator.adopt("--version", version, upgrades_hosts=True)
@@ -117,4 +124,3 @@ def adopt_as_hosts(
         installations = pool.map(administrator.install_podman, front_ends)
         administrator.onebaton("bake")
         list(installations)
-    administrator.onebaton("rehearse", *options)

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Builds /srv/guest/kernel and /srv/guest/ramdisk: Debian's Linux, and a guest that configures its
-# network from its context, and reports a rising number to OneGate.
+# network from its context, describes its hardware on port 7, and reports a rising number to OneGate.
 set -eu
 
 scratch=$(mktemp -d)
@@ -10,11 +10,11 @@ dpkg-deb --extract linux-image-*.deb package
 release=$(ls package/lib/modules)
 depmod --basedir package "$release"
 
-mkdir -p /srv/guest root/bin root/dev root/mnt
+mkdir -p /srv/guest root/bin root/dev root/mnt root/sys
 cp package/boot/vmlinuz-* /srv/guest/kernel
 cp /bin/busybox root/bin
 modprobe --dirname package --set-version "$release" --show-depends --all \
-    virtio_pci virtio_net virtio_scsi sr_mod isofs | awk '$1 == "insmod" && !seen[$2]++ { print $2 }' |
+    virtio_pci virtio_net virtio_blk virtio_scsi sr_mod isofs | awk '$1 == "insmod" && !seen[$2]++ { print $2 }' |
     while read -r module; do
         cp "$module" root
         echo "/${module##*/}" >>root/modules
@@ -24,10 +24,18 @@ cat >root/init <<'INIT'
 #!/bin/busybox sh
 /bin/busybox --install -s /bin
 mount -t devtmpfs none /dev
+mount -t sysfs none /sys
 for module in $(cat /modules); do insmod "$module"; done
 until mount -r -t iso9660 /dev/sr0 /mnt; do sleep 1; done
 . /mnt/context.sh
 ifconfig eth0 "$ETH0_IP" netmask 255.255.255.0 up
+{
+    cat /sys/class/dmi/id/product_name /sys/class/net/eth0/address /mnt/first-boot.sh
+    for device in /sys/class/net/eth0 /sys/class/net/eth0/queues/* /sys/block/*; do readlink -f "$device"; done
+    head -c 1048576 /dev/vda | md5sum
+} >/hardware 2>/dev/null
+while true; do nc -l -p 7 </hardware; done &
+[ -e /mnt/token.txt ] || wait
 gate=${ONEGATE_ENDPOINT#http://}
 count=0
 while sleep 5; do
