@@ -8,7 +8,7 @@ from onebaton.node.database.tables import Table
 #: The keys to compare in each table, as in ``row_sync.py``; ``None`` stands for all rows.
 Scope = dict[str, set[str] | None]
 
-_TEXT = re.compile(rb"'(?:[^'\\]++|\\.)*+'|\"(?:[^\"\\]++|\\.)*+\"", re.DOTALL)
+_TEXT = re.compile(rb"'(?>(?:[^'\\]++|\\.)*)'|\"(?>(?:[^\"\\]++|\\.)*)\"", re.DOTALL)
 _CHANGE = re.compile(
     r"(?:(?:INSERT(?: IGNORE)?|REPLACE) INTO (?P<filled>\w+) ?\((?P<columns>[\w, ]+)\) ?VALUES"
     r"|UPDATE (?P<updated>\w+) SET|DELETE FROM (?P<emptied>\w+))(?P<rest>.*)",

@@ -21,7 +21,7 @@ _VARIABLE = re.compile(rf"({MINUS})?(?:export +)?(\w+)=")
 _COMMENT = r"[ \t]*(?:#.*)?\n"
 _BLOCK = re.compile(
     rf"^(?:{_VARIABLE.pattern}|(?P<key>(?:{MINUS})?:?\w[\w .-]*):(?!\S)).*"
-    rf"(?:\n(?:{_COMMENT})*+(?:[ \t]+[^#\s]|- |[\]}}]).*)*+",
+    rf"(?>(?:\n(?>(?:{_COMMENT})*)(?:[ \t]+[^#\s]|- |[\]}}]).*)*)",
     re.MULTILINE,
 )
 _WHOLE_REFERENCE = re.compile(
