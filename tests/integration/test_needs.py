@@ -128,7 +128,7 @@ def test_a_context_file_is_proposed_and_a_node_without_it_fails(lab: Lab, tmp_pa
             ("document_pool", 4, role, 101),
         ):
             row = f"{oid}, '', {literal(body)}, 0, {number}, {number}"
-            session.change(f"INSERT INTO {table} VALUES ({row})", what=table)  # noqa: S608
+            session.change(f"INSERT INTO {table} VALUES ({row})", what=table)  # noqa: S608 - constants
     for path in ("/srv/context/first-boot.sh", "/srv/context/of-an-ended-vm.sh", "/var/tmp/a.key"):
         lab.put(old, path, "echo\n")
 

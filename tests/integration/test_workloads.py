@@ -18,7 +18,7 @@ pytestmark = pytest.mark.integration
 
 DATABASE = "opennebula"
 LEFTOVERS = f"""ls -d {DIRECTORY}; pgrep -U {OLD.uid},{NEW.uid}; nft list tables | grep trial
-    mariadb -N -e "SHOW DATABASES LIKE '%trial%'; SELECT user FROM mysql.user" | grep trial"""
+    mariadb -N -e "SHOW DATABASES LIKE '%trial%'; SELECT user FROM mysql.user" | grep trial"""  # noqa: S608 - constants
 
 
 @pytest.fixture(scope="module")
@@ -32,7 +32,8 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
             template = f"NAME = web-{size}\nCPU = 1\nMEMORY = {size}"
             vm = lab.call(server, "one.vm.allocate", template, False)[1]
             assert lab.call(server, "one.vm.deploy", vm, host, False, -1)[0]
-        assert lab.call(server, "one.vm.allocate", "NAME = big\nCPU = 1\nVCPU = 8", False)[0]
+        big = "NAME = big\nCPU = 1\nVCPU = 8\nMEMORY = 1"
+        assert lab.call(server, "one.vm.allocate", big, False)[0]
         lab.frontends.secrets.copy_secrets(server, [node])
         lab.frontends.database.seed(server, [node], timeout_s=60)
         lab.frontends.configuration.configure(node, server_id=-1, election_timeout_ms=1000)

@@ -203,7 +203,7 @@ def test_the_help_groups_the_commands_and_begins_with_the_upgrade(capsys):
     groups = [block.splitlines() for block in text.split("\n\n")[2:-1]]
     names = [[line.split()[0] for line in group[1:]] for group in groups]
     assert [group[0] for group in groups] == [f"{task}:" for task in main.GROUPS]
-    assert names[0] == ["adopt", "bake", "rehearse", "doctor", "plan", "rollout", "finalize"]
+    assert " ".join(names[0]) == "assess adopt bake rehearse doctor plan rollout finalize"
     assert [name for group in names for name in group] == [*main.COMMANDS]
     assert max(map(len, text.splitlines())) <= 80
 

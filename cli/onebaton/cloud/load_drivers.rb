@@ -29,7 +29,7 @@ class Loader
 
   # The directory of a file is usually computed, so any of its name counts.
   def load_shell(file)
-    File.binread(file).scan(/^(?:source|\.) +["']?([^\s"';]*["']?[^\s"';]*\/[\w.-]+)["']? *$/) do |(path)|
+    File.binread(file).scan(/^(?:source|\.) +["']?([^\n;|&#]*\/[\w.-]+)["']? *$/) do |(path)|
       is_there = path.start_with?('/') && !path.include?('$') ? File.exist?(path) : OWN_FILES.key?(File.basename(path))
       raise Missing, "there is no #{File.basename(path)}" unless is_there
     end

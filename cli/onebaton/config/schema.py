@@ -659,7 +659,7 @@ class CloneConfig(Section):
     """Who isolates its network, as in `clones.fence`."""
     apart_from: Many[Subnet] = ()
     """Address ranges of that zone and its hypervisors, to which the clone has no route."""
-    vips: Many[IPv4Address] = ()
+    vips: Many[Address] = ()
     """The virtual IPs of that zone. In `configuration.directory` they stand for the clone's."""
     reaches: Many[Subnet] = ()
     """Address ranges that its machines may reach besides each other, on port 443 (aws)."""

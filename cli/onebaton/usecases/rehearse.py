@@ -42,7 +42,7 @@ def rehearse(
         rehearse_in_clone(context, clone, keep=keep) if in_clone else _migrate(context, keep=keep)
     )
     tables = [row.name for row in view.tables if row.name in view.losses and not row.accepted]
-    effects = list_refusals(view.workloads or WorkloadsView(), context.accepted.items)
+    effects = list_refusals(view.workloads, context.accepted.items) if view.workloads else []
     refusal = RefusedError(
         f"the rehearsal of OpenNebula {view.version} found problems that block a {view.verdict}",
         details=view.refusals,

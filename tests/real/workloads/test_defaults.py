@@ -22,7 +22,9 @@ def test_new_defaults_in_the_image(site: GuestSite, administrator: Administrator
 
     report = json.loads(administrator.onebaton("rehearse", "--json", status=REFUSED).out)
 
-    found = {(row["what"], row["evidence"].split(" (")[0]) for row in report["workloads"]["effects"]}
+    found = {
+        (row["what"], row["evidence"].split(" (")[0]) for row in report["workloads"]["effects"]
+    }
     assert found == {
         ("1 VM would get domain/devices/disk/driver/@discard", "with-disk"),
         ("1 VM template would fail to instantiate", "labelled"),

@@ -127,11 +127,13 @@ class Sandboxes:
 
     @contextlib.contextmanager
     def _connect(self, place: Place, own: Files, login: Login, has_flow: bool) -> Iterator[Client]:
-        ssh, where = self.nodes.ssh, {"root": place.root, "uid": place.uid}
+        ssh, root, uid = self.nodes.ssh, place.root, place.uid
         ports = f"{place.port}, {place.flow_port}"
-        script = shell.script("workloads/sandbox/configure.sh", where, ports=ports)
+        script = shell.script("workloads/sandbox/configure.sh", root=root, uid=uid, ports=ports)
         files = pack_files(make_files(own, place, login))
         self.nodes.run(self.node, script, "configuring a sandbox", stdin=files)
-        script = shell.script("workloads/sandbox/serve.sh", where, endpoint=place.endpoint)
+        script = shell.script(
+            "workloads/sandbox/serve.sh", root=root, uid=uid, endpoint=place.endpoint
+        )
         with ssh.pipe(self.node, script, stdin=True, timeout_s=SESSION_TIMEOUT_S) as pipe:
             yield Client(pipe, place, login, ssh.deadline_factor, has_flow=has_flow)
