@@ -76,8 +76,8 @@ def file(folder, text):
 
 
 def without_warning(text: str) -> str:
-    """A clone's own file but for what it must be kept apart from."""
-    return re.sub(r"  apart_from:\n(  - .*\n)+", "", text)
+    """A clone's own file but for what it must be kept apart from, or must replace."""
+    return re.sub(r"  (apart_from|vips):\n(  - .*\n)+", "", text)
 
 
 def test_a_clones_own_file_is_read_back_and_names_no_place_of_production(production, tmp_path):
