@@ -31,7 +31,8 @@ from tests.real.packages import LATEST
 MAX_RATIO, MAX_MEMORY_MB = 2.0, 300
 #: Gives each VM an attribute with one of so many values.
 VARY = """UPDATE vm_pool SET body = REGEXP_REPLACE(body, '<USER_TEMPLATE(/>|>.*</USER_TEMPLATE>)',
-  CONCAT('<USER_TEMPLATE><KIND>', oid MOD {kinds}, '</KIND></USER_TEMPLATE>')) WHERE name = 'idle'"""
+  CONCAT('<USER_TEMPLATE><KIND>', oid MOD {kinds}, '</KIND></USER_TEMPLATE>'))
+  WHERE name = 'idle'"""
 
 
 def fill(site: FileSite, options: argparse.Namespace) -> None:
