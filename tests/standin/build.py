@@ -152,7 +152,7 @@ def packages(version: str) -> list[Package]:
         (
             *_modules("oned"),
             _launcher("oned", "oned.daemon", "/usr/lib/one/python3"),
-            File("etc/one/vmm_exec/vmm_exec_kvm.conf", _vm_defaults(version), 0o640),
+            File("etc/one/vmm_exec/vmm_exec_kvm.conf", _vm_defaults(version)),
             File("etc/one/oned.conf", _oned_conf(version), 0o640),
             _shipped("monitord.conf", "etc/one/monitord.conf", 0o640),
             _shipped("sudoers-server", "etc/sudoers.d/opennebula-server", 0o440),
