@@ -430,7 +430,8 @@ def test_inner_parts_are_shown_only_with_verbose():
     there = stage()
     tool, reporter = Tool(there.cluster, there.goal), ListReporter()
     ctx = replace(tool.ctx, reporter=reporter)
-    rehearsal = Rehearsal(ctx, there.migrations, there.goal, "", Stopwatch(ctx), there.isolate, -1)
+    parts = there.migrations, there.goal, "", Stopwatch(ctx), there.isolate, -1
+    rehearsal = Rehearsal(ctx, *parts, try_workloads=lambda _server, _node: None)
     parts = rehearsal.run(accepted=(), keep=False).parts
     notes, details = "\n".join(reporter.notes), "\n".join(reporter.details)
     assert "starting OpenNebula 7.0.2 in isolation" in notes

@@ -12,10 +12,10 @@ from onebaton.model.zone import SOLO_ID
 from onebaton.node.config.overlay.model import Overlay
 from onebaton.node.database.mariadb import standby_names
 from onebaton.rollout.desired import DesiredState
-from onebaton.rollout.observed import choose_source, stage_of
+from onebaton.rollout.observed import stage_of
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.proof import ship_until_caught_up
-from onebaton.rollout.steps.step import host_named
+from onebaton.rollout.steps.step import host_named, leader_of
 from onebaton.usecases.change import make_step_context
 from onebaton.views import WorkloadsView
 from onebaton.workloads.findings import list_refusals, list_warnings
@@ -90,7 +90,7 @@ class LastTrials:
             return
         if (rehearsed := find_trials(context, self.desired)) is not None:
             self._known.update(rehearsed.tried)
-        server = choose_source(world).host
+        server = leader_of(world).host
         node, replica = self._update_replica(situation, server)
         trials = context.try_workloads(server, node, replica, self._known)
         refusals = list_refusals(trials, context.accepted.items)
