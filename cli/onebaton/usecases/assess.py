@@ -74,7 +74,7 @@ def _open_ssh(settings: SshConfig, names: ServerNames, proxies: dict[str, str]) 
         settings,
         known_hosts=DIRECTORY.parent / "known_hosts",
         host_key=lambda _identity: "",
-        resolve=lambda name: name if name in proxies else names.resolve(name),
+        resolve=names.resolve,
         node_user="root",
         proxies=proxies,
     )

@@ -12,6 +12,8 @@ from onebaton.platform.podman.images import Podman
 
 #: If onebaton is killed, podman removes the container and its copy of the zone after this time.
 LIFETIME_S = 6 * 3600
+#: It only identifies the node to ssh. No packet leaves this machine for it.
+ADDRESS = "127.18.0.11"
 _ADMIT = """set -e
 install -d -m 0700 /root/.ssh
 install -d -m 0755 /run/sshd /var/lib/onebaton
@@ -44,4 +46,4 @@ def boot_offline(podman: Podman, image: str, *, cluster: str, key: str) -> Itera
             )
         name, variables = container.name, (f"{k}={value}" for k, value in podman.env.items())
         command = ["env", *variables, podman.program, "exec", "-i", name, "/usr/sbin/sshd", "-i"]
-        yield OfflineNode(SshTarget(name, name, name), shlex.join(command).replace("%", "%%"))
+        yield OfflineNode(SshTarget(name, ADDRESS, name), shlex.join(command).replace("%", "%%"))
