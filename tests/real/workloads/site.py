@@ -37,9 +37,12 @@ class GuestSite(FileSite):
         estate.run_script(estate.hypervisor, "build_guest.sh")
         estate.sh(estate.leader(), f"mkdir /srv/context; echo '{GREETING}' > {CONTEXT_FILE}")
         vm = self.call("vm.allocate", GUEST, True)
-        user = fromstring(self.call_as_user("user.info", -1))
-        self.call("vm.chown", vm, int(user.findtext("ID")), -1)
+        self._give_to_user("vm", vm)
         operations.place(self, vm, SSH_SYSTEM).require_completed(self)
+
+    def _give_to_user(self, kind: str, number: int) -> None:
+        user = fromstring(self.call_as_user("user.info", -1))
+        self.call(f"{kind}.chown", number, int(user.findtext("ID")), -1)
 
     def ask_guest(self) -> str:
         """Its chipset, its devices and their places, its context file, and its disk's checksum."""
@@ -62,7 +65,7 @@ class GuestSite(FileSite):
         self.call("template.chmod", template, *PUBLIC, False)
         self.call("vn.chmod", self.find("vn", "private"), *PUBLIC)
         self.upload_image("base-12", SSH_IMAGES)
-        self.call("image.chmod", self.find("image", "base-12"), *PUBLIC)
+        self._give_to_user("image", self.find("image", "base-12"))
         for name in ("web", "mail"):
             self.call_as_user("secgroup.allocate", f"NAME = {name}")
         self.wait_for_flow()
