@@ -14,7 +14,7 @@ mkdir -p /srv/guest root/bin root/dev root/mnt root/sys
 cp package/boot/vmlinuz-* /srv/guest/kernel
 cp /bin/busybox root/bin
 modprobe --dirname package --set-version "$release" --show-depends --all \
-    virtio_pci virtio_net virtio_blk virtio_scsi sr_mod isofs | awk '$1 == "insmod" && !seen[$2]++ { print $2 }' |
+    virtio_pci virtio_net virtio_blk virtio_scsi ata_piix sr_mod isofs | awk '$1 == "insmod" && !seen[$2]++ { print $2 }' |
     while read -r module; do
         cp "$module" root
         echo "/${module##*/}" >>root/modules

@@ -21,7 +21,7 @@ OS = [ KERNEL = /srv/guest/kernel, INITRD = /srv/guest/ramdisk, KERNEL_CMD = qui
 DISK = [ IMAGE = {BASES[SSH_SYSTEM]} ]
 NIC = [ NETWORK = private, MODEL = virtio ]
 FEATURES = [ VIRTIO_SCSI_QUEUES = 1 ]
-CONTEXT = [ NETWORK = YES, TARGET = sdb, FILES = {CONTEXT_FILE} ]
+CONTEXT = [ NETWORK = YES, FILES = {CONTEXT_FILE} ]
 """
 _INSTALL_TOOLS = "apt-get update -q && apt-get install -q -y busybox-static cpio kmod </dev/null"
 #: The hypervisor joins the guest's network.
