@@ -102,7 +102,9 @@ def test_a_later_object_refuses_the_cut(site: GuestSite, administrator: Administ
     own = re.compile(rf"\b{re.escape(estate.net)}\.1\b")
     packets = capture.packets()
     assert any(map(own.search, packets))
-    assert [one for one in packets if not own.search(one)] == []
+    # An ARP probe only asks whether another machine has the node's own address.
+    probe = f"who-has {node} (ff:ff:ff:ff:ff:ff) tell 0.0.0.0"
+    assert [one for one in packets if not own.search(one) and probe not in one] == []
 
 
 def test_cut_over(site: GuestSite, zone: Zone, administrator: Administrator):
