@@ -53,14 +53,46 @@ class Access:
     ssh_key: Path
 
 
-@dataclass(frozen=True, slots=True)
-class ForeignZone:
-    """A zone that onebaton did not build.
+@dataclass(frozen=True)
+class ZoneMachines:
+    """The servers of a zone that onebaton did not build.
 
     :param leader: ``None`` if no server reports itself as leader.
     :param machines: by name of the server.
     :param unread: why the others could not be read, by name.
     :param host: the machine that the configuration is taken from: the leader's, if it was read.
+    """
+
+    zone: Zone
+    leader: Server | None
+    machines: Mapping[str, ForeignMachine]
+    unread: Mapping[str, str]
+    host: SshTarget
+
+    @property
+    def hosts(self) -> list[SshTarget]:
+        """The machines that were read, with ``host`` first."""
+        read = [host for host in _list_hosts(self.zone) if host.name in self.machines]
+        return sorted(read, key=self.host.__ne__)
+
+    @property
+    def machine(self) -> ForeignMachine:
+        return self.machines[self.host.name]
+
+    @property
+    def least_busy(self) -> SshTarget:
+        """A follower that was read, or else the leader."""
+        return self.hosts[-1]
+
+    @property
+    def is_solo(self) -> bool:
+        return self.zone.servers[0].id == SOLO_ID
+
+
+@dataclass(frozen=True)
+class ForeignZone(ZoneMachines):
+    """All that ``adopt`` reads of such a zone.
+
     :param all_facts: by name of the server, if its database could be read.
     :param free: addresses for new nodes, beside those of the servers.
     :param solo: ``None`` unless it is a single front-end without Raft.
@@ -71,11 +103,6 @@ class ForeignZone:
     """
 
     access: Access
-    zone: Zone
-    leader: Server | None
-    machines: Mapping[str, ForeignMachine]
-    unread: Mapping[str, str]
-    host: SshTarget
     all_facts: Mapping[str, FrontEndFacts]
     free: tuple[IPv4Address, ...]
     inventory: Inventory
@@ -84,16 +111,6 @@ class ForeignZone:
     references: tuple[Reference, ...] = ()
     solo_size: int = 3
     storage: Sequence[Finding] = ()
-
-    @property
-    def hosts(self) -> list[SshTarget]:
-        """The machines that were read, with ``host`` first."""
-        hosts = (SshTarget(server.name, server.address) for server in self.zone.servers)
-        return sorted((host for host in hosts if host.name in self.machines), key=self.host.__ne__)
-
-    @property
-    def machine(self) -> ForeignMachine:
-        return self.machines[self.host.name]
 
     @property
     def address(self) -> IPv4Interface:
@@ -116,39 +133,20 @@ class ForeignZone:
         return count if count % 2 else count + 1
 
 
-@dataclass(frozen=True, slots=True)
-class ZoneMachines:
-    """The first things that are read of a zone; see :class:`ForeignZone`."""
-
-    zone: Zone
-    is_solo: bool
-    leader: Server | None
-    machines: Mapping[str, ForeignMachine]
-    unread: Mapping[str, str]
-    host: SshTarget
-
-    @property
-    def machine(self) -> ForeignMachine:
-        return self.machines[self.host.name]
-
-    @property
-    def least_busy(self) -> SshTarget:
-        """A follower that was read, or else the leader."""
-        hosts = (SshTarget(server.name, server.address) for server in self.zone.servers)
-        return next((h for h in hosts if h.name in self.machines and h != self.host), self.host)
+def _list_hosts(zone: Zone) -> list[SshTarget]:
+    return [SshTarget(server.name, server.address) for server in zone.servers]
 
 
 def read_zone_machines(access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporter) -> ZoneMachines:
     """Raises an error unless a machine can be read, and onebaton supports all that were."""
     zone = api.zone(access.endpoint)
-    is_solo = api.raft_status(access.endpoint).state is RaftState.SOLO
-    if is_solo or not zone.servers:
+    if api.raft_status(access.endpoint).state is RaftState.SOLO or not zone.servers:
         # A server without Raft is in no list, or in one that it ignores.
         address = urlsplit(access.endpoint).hostname or ""
         zone = Zone(zone.id, zone.name, zone.enabled, (Server(SOLO_ID, address, access.endpoint),))
     leader = next((server for server in zone.servers if _leads(api, server)), None)
     reporter.progress("reading the machines")
-    hosts = [SshTarget(server.name, server.address) for server in zone.servers]
+    hosts = _list_hosts(zone)
     reached = resolve_locally(urlsplit(access.endpoint).hostname or "")
     answers = query_each(hosts, lambda host: foreign.read(ssh, host, reached))
     machines = {name: answer for name, answer in answers.items() if not isinstance(answer, Unknown)}
@@ -163,7 +161,7 @@ def read_zone_machines(access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporte
     read = [host for host in hosts if host.name in machines]
     host = next((host for host in read if leader and host.name == leader.name), read[0])
     _require_supported(machines)
-    return ZoneMachines(zone, is_solo, leader, machines, unread, host)
+    return ZoneMachines(zone, leader, machines, unread, host)
 
 
 def survey_zone(
@@ -171,8 +169,7 @@ def survey_zone(
 ) -> ForeignZone:
     found = read_zone_machines(access, api, ssh, reporter)
     machines, host, machine = found.machines, found.host, found.machine
-    hosts = [SshTarget(server.name, server.address) for server in found.zone.servers]
-    read = [one for one in hosts if one.name in machines]
+    hosts, read = _list_hosts(found.zone), found.hosts
     database = machine.settings.get("DB/DB_NAME", "opennebula")
     vips = [str(vip.ip) for _, vip in vips_of(machine)]
     all_facts = _read_facts(ssh, read, vips, database)
@@ -191,21 +188,16 @@ def survey_zone(
     free = [address for address in addresses if address not in taken]
     solo = survey_solo(ssh, host, machine, own, free) if found.is_solo else None
     reporter.progress("taking the inventory of the machines")
-    leader_first = sorted(read, key=host.__ne__)
-    inventory = take(ssh, leader_first, database, open_scanner(ssh, read, password))
+    inventory = take(ssh, read, database, open_scanner(ssh, read, password))
     references = solo.references if solo is not None else ()
     vips = [str(solo.vip.ip)] if solo is not None else vips
     if vips and host.name in all_facts:
         reporter.progress("searching the configuration and the pools for the old addresses")
         paths = (item.id for item in inventory.items if item.is_kept_file)
-        references += find_references(ssh, leader_first, database=database, vips=vips, paths=paths)
+        references += find_references(ssh, read, database=database, vips=vips, paths=paths)
     return ForeignZone(
+        **vars(found),
         access=access,
-        zone=found.zone,
-        leader=found.leader,
-        machines=machines,
-        unread=found.unread,
-        host=host,
         all_facts=all_facts,
         free=tuple(address for address in free if solo is None or address != solo.vip.ip),
         solo=solo,
