@@ -86,7 +86,7 @@ def test_renamed_and_moved_settings_arrive_beside_those_of_the_image(*, has_orig
         HOOK: "a\nb\n",
         LABELS: "labels: [production]\n",  # for the migrator of the database
     }
-    assert [note.path for note in notes] == [f"/{SCHED}"]
+    assert notes == ()
 
 
 def test_a_failure_names_the_file_and_quotes_no_setting():

@@ -103,19 +103,16 @@ def rebase(
 
     :param results: the output of ``onecfg.sh``.
     :param image: the image's files. ``onecfg`` also creates those of packages that it lacks.
-    :returns: these changes, and a note for each changed file that the release does not have.
+    :returns: these changes, and a note for each file whose lists were united.
     :raises RefusedError: if ``onecfg`` failed.
     """
     if "failed" in results:
         raise _explain(results["failed"].text, migrated)
     stock, own = split_results(results)
     notes = []
-    for name in sorted(set(migrated) - own.keys() - {*FOR_MIGRATORS}):
-        what = "the release has no such file; onecfg moved the settings that it still has"
-        if name == SCHEDULER and RANK in own:
-            original = edited.originals.get(name, own[RANK])
-            own[RANK] = _move_policies(original, edited.present[name], own[RANK])
-        notes.append(ConfigChange(f"/{name}", what))
+    if SCHEDULER in migrated and SCHEDULER not in own and RANK in own:
+        original = edited.originals.get(SCHEDULER, own[RANK])
+        own[RANK] = _move_policies(original, edited.present[SCHEDULER], own[RANK])
     for name in sorted({*STATEMENT_FILES} & {*migrated} & own.keys() & image.keys()):
         if name in edited.originals:
             stock[name] = _restore_lists(name, edited.originals[name], stock[name], own[name])
