@@ -11,6 +11,7 @@ import xmlrpc.client
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from xml.etree.ElementTree import fromstring
 
 import pytest
 from tests.e2e.churn import Churn
@@ -38,6 +39,10 @@ rules:
   - {table: template_pool, element: /VMTEMPLATE/TEMPLATE/CONTEXT, action: blank}
   - {table: user_pool, element: //EMAIL, action: replace, with: "user-{id}@example.org"}
 """
+#: A change that is staged: production does not have it yet.
+STAGED = "configuration: {directory: staged, secrets: {host: {file: staged_secret}}}\n"
+STAGED_ONED = 'MAX_CONN = 77\nONEGATE_ENDPOINT = "${secret:host}"\n'
+STAGED_SECRET = "http://only-in-production.example"
 USER, USER_PASSWORD = "alice", "wonderland-7"
 AUTHENTICATION = 256
 
@@ -113,6 +118,20 @@ def unnoticed(lab: Lab) -> Iterator[None]:
     assert standing(lab) == before
 
 
+@contextmanager
+def staging_a_change(lab: Lab) -> Iterator[None]:
+    (lab.folder / "staged/etc/one").mkdir(parents=True, exist_ok=True)
+    (lab.folder / "staged/etc/one/oned.conf").write_text(STAGED_ONED)
+    (lab.folder / "staged_secret").touch(0o600)
+    (lab.folder / "staged_secret").write_text(STAGED_SECRET)
+    config = lab.folder / "cluster.yaml"
+    config.write_text((before := config.read_text()) + STAGED)
+    try:
+        yield
+    finally:
+        config.write_text(before)
+
+
 def call(endpoint: str, session: str, method: str, *arguments: object) -> list:
     """A call's whole answer, with somebody's session."""
     proxy = xmlrpc.client.ServerProxy(endpoint, transport=DeadlineTransport(5.0))
@@ -150,8 +169,11 @@ def networks() -> list[str]:
 
 def test_a_clone_is_isolated_and_scrubbed_and_production_does_not_notice(production: Lab):
     lab = production
-    with unnoticed(lab):
-        assert_apart(lab, create_clone(lab, size=1))
+    with unnoticed(lab), staging_a_change(lab):
+        assert_apart(lab, endpoint := create_clone(lab, size=1))
+        settings = call(endpoint, session_of(lab, "try"), "one.system.config")[1]
+        assert fromstring(settings).findtext("MAX_CONN") == "77"
+        assert_nowhere(lab, "try", STAGED_SECRET)
         status = run(lab.command("status", "--clone", "try"))
         status.show("status of the clone")
         assert "this is the clone try of the zone cln, created" in unfolded(status.out)

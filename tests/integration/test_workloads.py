@@ -86,6 +86,16 @@ def test_a_sandbox_reaches_nothing_but_its_own_ports(lab: Lab, sandboxes: Sandbo
         assert lab.sh(node, connect, check=False) == f"127.0.0.1/{OLD.port}"
 
 
+def test_the_next_trials_remove_what_a_killed_run_has_left(lab: Lab, sandboxes, first, monkeypatch):
+    with monkeypatch.context() as killed:
+        killed.setattr(Sandboxes, "remove", lambda _: None)
+        with sandboxes.open(sandboxes.read_settings(), DATABASE, []):
+            pass
+    assert DIRECTORY in lab.sh(lab.hosts[1], LEFTOVERS, check=False)
+    assert try_workloads(sandboxes, DATABASE).objects == first.objects
+    assert lab.sh(lab.hosts[1], LEFTOVERS, check=False) == ""
+
+
 def test_a_release_that_does_not_start_is_a_refusal_and_leaves_nothing(lab: Lab, sandboxes):
     node = lab.hosts[1]
     lab.sh(node, "cp -p /usr/bin/oned /root/oned; cp /bin/false /usr/bin/oned")
