@@ -3,6 +3,6 @@
 set -eu
 
 cd /etc/one
-perl -0pi -e 's/^DISK\s*=\s*\[/DISK = [ DISCARD = "ignore",/m or die "no defaults for disks\n"' \
+perl -0pi -e 's/^( +DISCARD *=) "unmap"/$1 "ignore"/m or die "no default for discarding\n"' \
     vmm_exec/vmm_exec_kvm.conf
-echo 'VM_RESTRICTED_ATTR = "PROJECT"' >>oned.conf
+perl -0pi -e 's/^(DEFAULT_DEVICE_PREFIX *=) "sd"/$1 "vd"/m or die "no default prefix\n"' oned.conf
