@@ -77,6 +77,18 @@ def test_an_edit_outlasts_its_node_and_those_that_inherited_it():
     assert edit in cluster.machines["z-a1"].passed_on
 
 
+@pytest.mark.parametrize("command", ["roll", "switch_over", "rollback"])
+def test_a_new_leader_gets_the_last_lines_of_the_logs(command):
+    sequence = Sequence(1, nobody_looks)
+    cluster = sequence.cluster
+    if command != "roll":
+        Tool(cluster, sequence.goal).roll()
+    former = cluster.leader.machine
+    cluster.disks.complete_logs.clear()
+    getattr(Tool(cluster, sequence.goal), command)()
+    assert (former, cluster.leader.machine) in cluster.disks.complete_logs
+
+
 @pytest.fixture(params=["12", IMAGE])
 def behind(zone, request) -> str:
     """The name of a disk whose last version is on z-a1, which is off. Others have older ones."""

@@ -103,6 +103,7 @@ class Cut:
         ):
             self.method.complete_others()
         remove_change_log(self.ctx, self.old.servers)
+        self.method.files.copy_logs()
 
     def _observe_phase(self) -> Phase:
         record = self.ctx.cutover_note.load()

@@ -116,6 +116,8 @@ class KeepWrites(Method):
             ) from error
 
     def follow_up(self, switch: Switch) -> Sequence[str]:
+        for former_leader in switch.sides.new[:1]:
+            _copy_logs_back(switch, former_leader)
         return remove_new_rules(self.reversal, switch.sides.old[0])
 
 
@@ -138,10 +140,14 @@ def _copy_files_back(switch: Switch) -> FileHandOver:
     mover.collect(replace(Machines.of(switch.world, source), kept=frozenset(switch.sides.old[:1])))
     files = FileHandOver(mover, source, switch.sides.old[0])
     files.include_shared(also_empty=len(switch.record.zone.servers) == 1)
-    for old in switch.sides.old:
-        mover.copy_logs(source, old)
+    _copy_logs_back(switch, source)
     files.copy_ahead()
     return files
+
+
+def _copy_logs_back(switch: Switch, source: SshTarget) -> None:
+    for old in switch.sides.old:
+        switch.ctx.mover.copy_logs(source, old)
 
 
 def _catch_up(ctx: StepContext, conversion: Conversion, source: SshTarget) -> None:

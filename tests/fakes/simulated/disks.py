@@ -40,6 +40,7 @@ class FakeDisks:
     :ivar taken: those whose VM runs on a hypervisor.
     :ivar before_call: is told each listing and copy with its machine, and may raise an error.
     :ivar loses_copies: no copy arrives, and none reports an error.
+    :ivar complete_logs: the source and the target of each copy of logs from a stopped server.
     """
 
     def __init__(self, cluster: "SimulatedCluster") -> None:
@@ -50,6 +51,7 @@ class FakeDisks:
         self.moves: dict[str, Move] = {}
         self.before_call: Callable[[str, str], None] = _succeed
         self.loses_copies = False
+        self.complete_logs: set[tuple[str, str]] = set()
         self.size_kib = 1
         self.copy_s = 0.0
         self._now = 1_800_000_000
@@ -218,7 +220,8 @@ class FakeDisks:
         self._machine(host).hides_after_failover = True
 
     def copy_logs(self, source, target):
-        """Simulated VMs have no logs."""
+        if not self.cluster.machines[source.name].active:
+            self.complete_logs.add((source.name, target.name))
 
     def release(self, host):
         """Simulated nodes have no volumes."""

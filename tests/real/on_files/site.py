@@ -162,8 +162,9 @@ class FileSite(Site):
         if request.kind in ("deploy", "resume", "migrate"):
             self._wait_for_driver(vm)
         if request.kind == "deploy" and (image := vm.findtext("TEMPLATE/DISK/IMAGE")):
-            leader = wait_until("a leader", self.estate.leader, interval_s=1)
-            first_line = self.estate.sh(leader, f"head -n 1 /var/log/one/{request.id}.log")
+            first_line = wait_until(
+                "the VM's log", lambda: self._read_first_line(request.id), interval_s=1
+            )
             with self.recording() as ledger:
                 ledger.disks[name], ledger.logs[name] = ledger.images[image], first_line
         with self.recording() as ledger:
@@ -180,6 +181,11 @@ class FileSite(Site):
                 content = ledger.disks.pop(name)
                 if vm.findtext("TEMPLATE/DISK/PERSISTENT") == "YES":
                     ledger.images[vm.findtext("TEMPLATE/DISK/IMAGE")] = content
+
+    def _read_first_line(self, vm: int) -> str:
+        """Of its log. A new leader gets the latest logs some seconds after it has begun to lead."""
+        leader = self.estate.leader()
+        return self.estate.sh(leader, f"head -n 1 /var/log/one/{vm}.log || true") if leader else ""
 
     def _wait_for_driver(self, vm: Element) -> None:
         """The monitoring can report a VM as running before its driver has ended."""

@@ -65,6 +65,7 @@ class FileHandOver:
                     break
 
     def copy_logs(self) -> None:
+        """Before the change, and again after it for the lines that were written meanwhile."""
         self.mover.copy_logs(self.leader, self.successor)
 
     def require_little_left(self) -> None:

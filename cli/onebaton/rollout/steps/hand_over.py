@@ -172,6 +172,8 @@ class HandOver(Step):
         proved = prove_nothing_lost(ctx, host_of(world, self.from_server), new.host)
         ctx.role.announce()
         ctx.mover.gather_on(Machines.of(world, new.host))
+        if proved is not None:
+            self._files(ctx, world).copy_logs()
         return proved
 
     def _start_again(self, ctx: StepContext, world: World) -> None:
