@@ -87,9 +87,9 @@ def _update(cloud: Cloud, sample: Sample) -> Iterator[Element]:
 
 def _reconfigure(cloud: Cloud, sample: Sample) -> Iterator[Element]:
     """``onevm updateconf`` without a change."""
-    template = Element("TEMPLATE")
+    template, vm = Element("TEMPLATE"), cloud.read("vm", sample.id)
     for name in ("OS", "FEATURES", "INPUT", "GRAPHICS", "VIDEO", "RAW", "CPU_MODEL", "CONTEXT"):
-        template.extend(cloud.read("vm", sample.id).iterfind(f"TEMPLATE/{name}"))
+        template.extend(vm.iterfind(f"TEMPLATE/{name}"))
     text = ElementTree.tostring(template, encoding="unicode")
     cloud.call("vm.updateconf", sample.id, text, 0, user=sample.owner)
     yield from ()

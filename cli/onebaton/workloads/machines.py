@@ -24,8 +24,11 @@ _TOWARDS_BOOT = {
 _MONITORED, _OFFLINE, _DELETE = "2", "8", 3
 
 
-def polling(cloud: Cloud, what: str, interval_s: float = 0.01) -> Iterator[None]:
-    """Yield until the loop ends; raises TrialError if that takes too long."""
+def polling(cloud: Cloud, what: str, interval_s: float = 0.03) -> Iterator[None]:
+    """Yield until the loop ends; raises TrialError if that takes too long.
+
+    A shorter interval is slower: each poll takes the processor from the work that it waits for.
+    """
     until = time.monotonic() + WAIT_S * cloud.deadline_factor
     while time.monotonic() < until:
         yield

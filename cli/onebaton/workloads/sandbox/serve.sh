@@ -13,11 +13,21 @@ source ../../node/access/processes.sh
 trap 'kill_matching -U "$uid"' EXIT
 trap exit TERM HUP PIPE
 chroot=$(command -v chroot)
+programs=()
 
 start() {
   # shellcheck disable=SC2086 # several words
   env -i HOME=/var/lib/one PATH=/usr/bin RUBYOPT=-Eutf-8 "ONE_XMLRPC=$endpoint" \
     "$chroot" --userspec="$uid:$uid" --groups= "$root" $1 </dev/null &>> "$root/var/log/one/start.log" &
+  programs+=($!)
+}
+
+count_programs() {
+  local pid
+  answer=0
+  for pid in "${programs[@]}"; do
+    [ ! -d "/proc/$pid" ] || answer=$((answer + 1))
+  done
 }
 
 ask() {
@@ -28,8 +38,8 @@ while IFS= read -r -d '' verb && IFS= read -r -d '' argument; do
   answer=
   case $verb in
     start) start "$argument" ;;
-    reset) kill_matching -U "$uid"; wait; rm -f "$root/var/lock/one/one" ;;
-    count) answer=$(jobs -r -p | wc -l) ;;
+    reset) kill_matching -U "$uid"; wait; programs=(); rm -f "$root/var/lock/one/one" ;;
+    count) count_programs ;;
     read) [ ! -f "$root$argument" ] || answer=$(< "$root$argument") ;;
     *) answer=$(ask "$verb" "$argument" 2>/dev/null) || true ;;
   esac
