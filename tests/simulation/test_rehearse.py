@@ -179,8 +179,13 @@ def test_the_copies_hold_what_was_written_meanwhile():
     assert view.log_index > 0
 
 
-def test_a_kept_node_is_seeded_masked_and_used_again():
+@pytest.mark.parametrize("has_two_free_slots", [False, True])
+def test_a_kept_node_is_seeded_masked_and_used_again(has_two_free_slots):
+    """The servers of an adopted zone are in neither slot."""
     there = stage()
+    if has_two_free_slots:
+        another = tuple(f"10.0.0.{number}" for number in (71, 72, 73))
+        there.goal = replace(there.goal, slots={**there.goal.slots, "c": another})
     there.rehearse(keep=True)
     machine = there.cluster.machines["z-b1"]
     assert (machine.active, machine.masked) == (False, True)

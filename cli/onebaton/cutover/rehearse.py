@@ -94,7 +94,7 @@ class Rehearsal:
         """
         began_at = self.ctx.clock.now()
         situation = self._check_situation()
-        spec = replace(situation.targets[0], revision=self.revision)
+        spec = replace(_choose_place(situation), revision=self.revision)
         try:
             source, host = self._create_and_seed(situation, spec)
             self._catch_up(source.host, host, "catching up with the zone")
@@ -149,7 +149,7 @@ class Rehearsal:
 
     def _clear_leftovers(self, situation: Situation) -> bool:
         """Clear earlier rehearsals, and a stand-by in the new node's place; True if any existed."""
-        spec, is_cleared = situation.targets[0], False
+        spec, is_cleared = _choose_place(situation), False
         for node in situation.world.nodes:
             name, facts = node.spec.name, situation.world.node_facts.get(node.spec.name)
             if facts is None:
@@ -495,6 +495,14 @@ class Rehearsal:
             details=run.lines[-8:],
             resolution=f"Production is unchanged. To inspect the copy: {self.retry_command} --keep",
         )
+
+
+def _choose_place(situation: Situation) -> NodeSpec:
+    """That of an earlier rehearsal's node, so that it is used or replaced; else the first one."""
+    desired = situation.desired
+    earlier = {node.spec.address for node in situation.world.nodes if node.spec.revision < 0}
+    places = (desired.specs(slot)[0] for slot in desired.slots)
+    return next((spec for spec in places if spec.address in earlier), situation.targets[0])
 
 
 def _collide(spec: NodeSpec, other: NodeSpec) -> bool:
