@@ -1,9 +1,10 @@
-"""How long an operator waits for a rehearsal and a cut-over, as ratios to an earlier commit.
+"""How long an operator waits for a cut-over, as a ratio to an earlier commit.
 
 It needs real packages (``ONEBATON_REPO``). Both take turns on one zone of three servers with a
 hypervisor, each with its own state. The cut-over is ``rollout --until held`` and ``rollout``, with
 the checks of the cloud and without the hypervisors' packages. Between the two, a run that includes
 the hypervisors is timed until its first step, and killed. Fails if a ratio exceeds its limit.
+The rehearsal is only timed: ``bench_workloads`` has its limit.
 
     python -m tests.bench.bench_duration --machines 10000
 """
@@ -27,8 +28,8 @@ from tests.real.hand_built import build_zone
 from tests.real.lab import LOGS, built_estate
 from tests.real.packages import LATEST
 
-SMALL = {"rehearse": 0.5, "cut-over": 0.5, "resume": 0.33}
-LARGE = {"rehearse": 0.7, "cut-over": 0.7}
+SMALL = {"cut-over": 0.5, "resume": 0.33}
+LARGE = {"cut-over": 0.7}
 
 
 def switch_to(administrator: Administrator, source: Path) -> None:
