@@ -40,7 +40,7 @@ def test_new_defaults_in_the_image(site: GuestSite, administrator: Administrator
 
     evidence = {row["id"]: row["evidence"] for row in report["workloads"]["effects"]}
     assert evidence.pop(DISCARD) == "with-disk (unmap → ignore)"
-    assert evidence.pop(BUS) == "scratch (scsi → virtio)"
+    assert evidence.pop(BUS) == "scratch (not set → virtio)"
     # The other bus has further effects.
     assert all(text.startswith("scratch (") for text in evidence.values()), evidence
     assert report["workloads"]["not_covered"] == []
