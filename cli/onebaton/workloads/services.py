@@ -3,7 +3,7 @@
 import json
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any
-from xml.etree.ElementTree import Element
+from xml.etree.ElementTree import Element, SubElement, tostring
 
 from onebaton.workloads.machines import boot, polling
 from onebaton.workloads.model import Cloud, Sample, TrialError
@@ -39,8 +39,32 @@ def scale(cloud: Cloud, sample: Sample) -> Iterator[Element]:
         if role.get("type") == "vr":
             continue
         request = {"role_name": name, "cardinality": role["cardinality"] + 1, "force": True}
-        cloud.call_flow(f"POST /service/{sample.id}/scale", request, user=sample.owner)
+        _request_scaling(cloud, sample, request)
         yield from _boot_new_vms(cloud, sample.id, sample.owner, known=_list_vms(service))
+
+
+def _request_scaling(cloud: Cloud, sample: Sample, request: Json) -> None:
+    """OneFlow refuses in the state WARNING, which it sets whenever it sees a VM that is off.
+
+    That can be the moment of another trial, and in only one of the releases. So it is no result.
+    """
+    for _ in polling(cloud, "the request to scale"):
+        try:
+            cloud.call_flow(f"POST /service/{sample.id}/scale", request, user=sample.owner)
+        except TrialError:
+            if (service := _read_body(cloud, sample.id)).get("state") != _WARNING:
+                raise
+            _mark_running(cloud, sample.id, service)
+        else:
+            return
+
+
+def _mark_running(cloud: Cloud, service_id: int, service: Json) -> None:
+    for part in (service, *service["roles"]):
+        part["state"] = _RUNNING
+    template = Element("TEMPLATE")
+    SubElement(template, "BODY").text = json.dumps(service)
+    cloud.call("document.update", service_id, tostring(template, encoding="unicode"), 1)
 
 
 def update_template(cloud: Cloud, sample: Sample) -> Iterator[Element]:

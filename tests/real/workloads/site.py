@@ -1,6 +1,8 @@
 """The cloud on file storage, with a Linux guest and the services of ``tests/cases``."""
 
+import contextlib
 import json
+from collections.abc import Iterator
 from xml.etree.ElementTree import fromstring
 
 from tests.e2e.lab import ROOT
@@ -79,6 +81,15 @@ class GuestSite(FileSite):
 
     def delete_case(self, name: str) -> None:
         self.call("document.delete", self.find("document", name, SERVICE_TYPE + 1))
+
+    @contextlib.contextmanager
+    def closed_shop(self) -> Iterator[None]:
+        """Its VM is off, so OneFlow gives it the state WARNING, and does not scale it."""
+        service = self.read_service(self.find("document", "shop", SERVICE_TYPE))
+        vm = int(service["roles"][0]["nodes"][0]["deploy_id"])
+        operations.power_off(self, vm).require_completed(self)
+        yield
+        operations.resume(self, vm).require_completed(self)
 
     def open_shop(self, shop_name: str) -> str:
         """Deploy that service; returns the name that its VM has in its context."""

@@ -53,8 +53,9 @@ def test_the_cloud_works_on_the_old_release(site: GuestSite):
     assert all(part in answer for part in ("i440FX", GREETING, "/net/eth0", "/block/vda")), answer
 
 
-def test_assess_names_what_would_change(administrator: Administrator):
-    report = json.loads(administrator.assess(LATEST, "--json", status=REFUSED).out)
+def test_assess_names_what_would_change(site: GuestSite, administrator: Administrator):
+    with site.closed_shop():
+        report = json.loads(administrator.assess(LATEST, "--json", status=REFUSED).out)
     rows = {re.sub(r"-[0-9a-f]{6}$", "", row["id"]): row for row in report["rows"]}
     assert {name for name, row in rows.items() if row["blocks"]} == {"workload:deploy", TRUNK}
     assert rows["workload:deploy"]["evidence"].startswith("wiki (")
