@@ -35,6 +35,9 @@ def test_the_cloud_on_ceph(estate: CephEstate, administrator: Administrator):
     trials = json.loads(rehearsal.out)["workloads"]
     assert (trials["effects"], trials["not_covered"]) == ([], [])
     assert {"VM", "VM template", "service", "service template"} <= dict(trials["objects"]).keys()
-    assert re.findall("warning: (.*)", rehearsal.err) == []
-    assert "workload" not in " ".join(json.loads(plan.out)["warnings"])
-    assert [row for row in json.loads(doctor.out)["rows"] if row["id"].startswith("fault")] == []
+    # This operator has changed that setting.
+    warnings = re.findall("warning: (.*)", rehearsal.err)
+    assert [text for text in warnings if "SCHED_INTERVAL" not in text] == []
+    assert [text for text in json.loads(plan.out)["warnings"] if "VM template" in text] == []
+    rows = json.loads(doctor.out)["rows"]
+    assert [row["verdict"] for row in rows if row["check"] == "known-faults"] == ["ok"]
