@@ -31,7 +31,7 @@ _DATASTORES = {
 _SETTINGS = {
     "transparent-proxy": (
         "/var/lib/one/remotes/etc/vnm/OpenNebulaNetwork.conf",
-        "$ a :tproxy: [{:service_port: 5030}]",
+        r"$ a :tproxy:\n- :service_port: 5030",
     ),
     "global-mac-space": ("/etc/one/oned.conf", "/^MAC_GLOBAL_SPACE/ s/NO/YES/"),
 }
