@@ -21,6 +21,7 @@ NAMED, SHOWN_VALUE, SHOWN_ERROR = 3, 80, 240
 #: A value is not shown if its path or its text has one of these: users keep secrets there.
 _PRIVATE = re.compile(r"CONTEXT|USER_TEMPLATE|RAW|invalid|PASS|SECRET|TOKEN|KEY", re.IGNORECASE)
 _REMEDY = "Set the former value in configuration.directory, or in the objects themselves."
+_UPDATE_REMEDY = "Update one of them in a clone (docs/clones.md), and check the attribute's value."
 _FAILURE_REMEDY = "Correct these objects or the configuration, so that both releases accept them."
 
 
@@ -134,11 +135,16 @@ def _explain(differences: Iterable[Difference], action: Action) -> list[_Cause]:
         if own := [one for one in left if _matches(one.path, known.paths)]:
             causes.append(_Cause(known.id, known.effect, _show(own[0]), known.remedy))
             left = [one for one in left if not _matches(one.path, [*known.paths, *known.explains])]
-    for one in left:
-        path = one.path.removeprefix("definition/")
-        verb = "get" if one.old is None else "lose" if one.new is None else "get another"
-        causes.append(_Cause(path, f"{verb} {path}", _show(one), _REMEDY))
-    return causes
+    return [*causes, *map(_explain_unknown, left)]
+
+
+def _explain_unknown(difference: Difference) -> _Cause:
+    path = difference.path.removeprefix("definition/")
+    if path.startswith("update/") and difference.old is None:
+        effect = f"get another {path.removeprefix('update/')} at the next update"
+        return _Cause(path, effect, "also if that update changes nothing", _UPDATE_REMEDY)
+    verb = "get" if difference.old is None else "lose" if difference.new is None else "get another"
+    return _Cause(path, f"{verb} {path}", _show(difference), _REMEDY)
 
 
 def _matches(path: str, patterns: Iterable[str]) -> bool:
