@@ -7,7 +7,12 @@ from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.model.world import World
 from onebaton.rollout.gates import FINALIZE_OR_UNDO
 from onebaton.rollout.plan import Plan
-from onebaton.usecases.overlay import check_against_image, find_conflicts, read_servers
+from onebaton.usecases.overlay import (
+    check_against_image,
+    find_conflicts,
+    list_misspelt,
+    read_servers,
+)
 from onebaton.usecases.own_secrets import make_scanner
 from onebaton.usecases.target import Target
 from onebaton.util.lists import list_changes, name_some
@@ -39,7 +44,8 @@ def compare_repository(context: Context, target: Target, world: World, plan: Pla
     nodes = [member.node for member in world.members if member.node is not None]
     if revisions.is_committed:
         return Differences(follow_ups=(_LATER,) * revisions.is_superseded)
-    warnings, refusals, follow_ups = check_against_image(context, image), [], []
+    check_against_image(context, image)
+    warnings, refusals, follow_ups = [], [], []
     if (unbaked := find_unbaked(context, target)) is not None:
         # A channel or an option may name an image of an earlier commit.
         is_chosen = context.config.image.channel or context.options.version
@@ -48,7 +54,9 @@ def compare_repository(context: Context, target: Target, world: World, plan: Pla
         else:
             refusals.append(unbaked)
     if plan.steps and context.config.configuration is not None:
-        refusals += dict.fromkeys(find_conflicts(context, image, read_servers(context, world)))
+        servers = read_servers(context, world)
+        refusals += dict.fromkeys(find_conflicts(context, image, servers))
+        warnings = list_misspelt(context, image, servers)
     refuse_if_any(context.config.zone.name, refusals, retry_command="onebaton plan")
     changes, catalogue = revisions.describe(nodes, make_scanner(context, world)), context.catalogue
     for digest in sorted({node.spec.image_digest for node in nodes} - {image.digest}):
@@ -56,7 +64,7 @@ def compare_repository(context: Context, target: Target, world: World, plan: Pla
             changes += (*list_changes(inputs, catalogue.inputs(image) or inputs),)
     if any(line.startswith(_DRIVERS, 1) and not line.startswith(_HOOKS, 1) for line in changes):
         follow_ups.append(_SYNC)
-    return Differences(changes, tuple(warnings) if plan.steps else (), tuple(follow_ups))
+    return Differences(changes, tuple(warnings), tuple(follow_ups))
 
 
 def find_unbaked(context: Context, target: Target) -> Finding | None:

@@ -45,13 +45,17 @@ def read_image_files(context: Context, image: Image) -> Files:
     return read_files(archive) if archive else {}
 
 
-def check_against_image(context: Context, image: Image) -> list[str]:
-    """Raises ConfigError with file and line; returns warnings."""
-    if (settings := context.config.configuration) is None:
-        return []
+def check_against_image(context: Context, image: Image) -> None:
+    """Raises ConfigError with file and line."""
+    if (settings := context.config.configuration) is not None:
+        overlay = context.definitions.wanted.overlay
+        directory.check_overlay(settings, overlay, read_image_files(context, image))
+
+
+def list_misspelt(context: Context, image: Image, servers: Sequence[ServerFiles]) -> list[str]:
     overlay, fresh = context.definitions.wanted.overlay, read_image_files(context, image)
-    directory.check_overlay(settings, overlay, fresh)
-    return [*directory.list_unknown_settings(overlay, fresh)]
+    edited = servers[0].edited if servers else None
+    return [*directory.list_unknown_settings(overlay, fresh, edited)]
 
 
 def find_conflicts(

@@ -237,7 +237,7 @@ def check(tmp_path, name, text):
     directory.write_overlay(tmp_path, {}, {name: Entry(text)})
     settings = OverlayConfig(directory=str(tmp_path), secrets={"x": SecretSource(env="X")})
     directory.check_overlay(settings, overlay := directory.read_overlay(settings), as_files(OLD))
-    return [*directory.list_unknown_settings(overlay, as_files(OLD))]
+    return [*directory.list_unknown_settings(overlay, as_files(OLD), None)]
 
 
 @pytest.mark.parametrize(
@@ -268,6 +268,16 @@ def test_an_error_has_its_file_and_line(tmp_path, name, text, problem):
     (detail,) = refusal.value.details
     assert detail.startswith(f"{tmp_path / name}{problem}")
     assert ("no-break space" in detail) == ("\xa0" in text)
+
+
+@pytest.mark.parametrize("is_in_effect", [False, True])
+def test_a_renamed_setting_gets_a_warning_unless_the_servers_have_it(is_in_effect):
+    name, setting = "etc/one/onegate-server.conf", ":host: 0.0.0.0\n"
+    server = Machine({name: "# :host: 127.0.0.1\n:port: 1\n"}).edit(name, ":port: 1", ":port: 2")
+    server = server.edit(name, ":port", f"{setting}:port") if is_in_effect else server
+    image = as_files({name: ":server:\n  :bind: 127.0.0.1\n"})
+    warnings = directory.list_unknown_settings({name: Entry(setting)}, image, server.edited)
+    assert len([*warnings]) == (0 if is_in_effect else 1)
 
 
 def test_a_misspelt_setting_gets_a_warning(tmp_path):

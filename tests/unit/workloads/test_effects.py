@@ -66,6 +66,12 @@ def test_another_chipset_is_one_cause_with_its_consequences():
     assert row.evidence == "ledger, mail, web-1 and 209 more (not set → q35)"
 
 
+def test_an_attribute_that_an_update_changes_is_named():
+    changed = "<update><LIMIT>is changed</LIMIT><TM_MAD_SYSTEM>is changed</TM_MAD_SYSTEM></update>"
+    (row,) = compare(outcome("<update/>"), outcome(changed))
+    assert row.what == "210 VMs would get another LIMIT at the next update"
+
+
 def test_a_difference_that_no_list_knows_is_reported():
     (row,) = compare(domain("<features/>"), domain("<features><pmu state='off'/></features>"))
     assert (row.id, row.count) == ("workload:domain/features/pmu", 210)

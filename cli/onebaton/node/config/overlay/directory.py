@@ -8,7 +8,7 @@ from onebaton.config.overlay import OverlayConfig
 from onebaton.config.yaml_file import no_break_hint
 from onebaton.errors import ConfigError, writing
 from onebaton.model.secret import PRIVATE_KEY
-from onebaton.node.config.configuration import Files
+from onebaton.node.config.configuration import Edited, File, Files
 from onebaton.node.config.overlay.model import (
     ROOTS,
     SERVICES,
@@ -18,7 +18,7 @@ from onebaton.node.config.overlay.model import (
     read_values,
     syntax_of,
 )
-from onebaton.node.config.overlay.syntax import REFERENCE, InvalidLineError
+from onebaton.node.config.overlay.syntax import REFERENCE, InvalidLineError, Key
 
 MAX_FILES, MAX_KIB = 1000, 256
 #: Left by editors, package managers and interpreters.
@@ -47,13 +47,25 @@ def check_overlay(settings: OverlayConfig, overlay: Overlay, image: Files) -> No
     _refuse([*_list_errors(Path(settings.directory), overlay, image)])
 
 
-def list_unknown_settings(overlay: Overlay, image: Files) -> Iterator[str]:
-    """OpenNebula ignores a misspelt name. Its files mention nearly all, at least in comments."""
+def list_unknown_settings(overlay: Overlay, image: Files, edited: Edited | None) -> Iterator[str]:
+    """OpenNebula ignores a misspelt name. Its files mention nearly all, at least in comments.
+
+    :param edited: the leader's files. A setting that works there is migrated, or refused as lost.
+    """
+    present, originals = (edited.present, edited.originals) if edited else ({}, {})
     for name in sorted(overlay.keys() & image.keys()):
-        words = {"", *re.findall(r"\w+", image[name].text.lower())}
-        for key in read_changes(syntax_of(name, is_shipped=True), overlay[name], {}):
-            if not words >= {*re.findall(r"\w+", f"{key.name} {key.attribute}".lower())}:
+        syntax = syntax_of(name, is_shipped=True)
+        for key in read_changes(syntax, overlay[name], {}):
+            if _mentions(image[name], key):
+                continue
+            is_known = name in originals and _mentions(originals[name], key)
+            if not (is_known and key in read_values(syntax, present.get(name))):
                 yield f"/{name} of the release does not mention {key}: check its spelling"
+
+
+def _mentions(file: File, key: Key) -> bool:
+    words = {*re.findall(r"\w+", file.text.lower())}
+    return words.issuperset(re.findall(r"\w+", f"{key.name} {key.attribute}".lower()))
 
 
 def write_overlay(directory: Path, before: Overlay, after: Overlay) -> list[Path]:
