@@ -38,6 +38,7 @@ def test_the_cloud_on_ceph(estate: CephEstate, administrator: Administrator):
     # This operator has changed that setting.
     warnings = re.findall("warning: (.*)", rehearsal.err)
     assert [text for text in warnings if "SCHED_INTERVAL" not in text] == []
-    assert [text for text in json.loads(plan.out)["warnings"] if "VM template" in text] == []
+    warnings = json.loads(plan.out)["warnings"]
+    assert [text for text in warnings if re.search("VM template|spelling", text)] == []
     rows = json.loads(doctor.out)["rows"]
     assert [row["verdict"] for row in rows if row["check"] == "known-faults"] == ["ok"]

@@ -1,4 +1,7 @@
-"""Guests keep their hardware through an upgrade, until the repository asks for the new one."""
+"""Guests keep their hardware through an upgrade, until the repository asks for the new one.
+
+This is the case ``default-machine-becomes-q35``: a server whose file nobody has edited.
+"""
 
 from dataclasses import replace
 
