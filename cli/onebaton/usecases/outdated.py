@@ -11,6 +11,7 @@ from onebaton.usecases.overlay import (
     check_against_image,
     find_conflicts,
     list_misspelt,
+    read_image_files,
     read_servers,
 )
 from onebaton.usecases.own_secrets import make_scanner
@@ -54,9 +55,9 @@ def compare_repository(context: Context, target: Target, world: World, plan: Pla
         else:
             refusals.append(unbaked)
     if plan.steps and context.config.configuration is not None:
-        servers = read_servers(context, world)
-        refusals += dict.fromkeys(find_conflicts(context, image, servers))
-        warnings = list_misspelt(context, image, servers)
+        fresh, servers = read_image_files(context, image), read_servers(context, world)
+        refusals += dict.fromkeys(find_conflicts(context, fresh, servers))
+        warnings = list_misspelt(context, fresh, servers)
     refuse_if_any(context.config.zone.name, refusals, retry_command="onebaton plan")
     changes, catalogue = revisions.describe(nodes, make_scanner(context, world)), context.catalogue
     for digest in sorted({node.spec.image_digest for node in nodes} - {image.digest}):

@@ -52,16 +52,16 @@ def check_against_image(context: Context, image: Image) -> None:
         directory.check_overlay(settings, overlay, read_image_files(context, image))
 
 
-def list_misspelt(context: Context, image: Image, servers: Sequence[ServerFiles]) -> list[str]:
-    overlay, fresh = context.definitions.wanted.overlay, read_image_files(context, image)
+def list_misspelt(context: Context, fresh: Files, servers: Sequence[ServerFiles]) -> list[str]:
+    overlay = context.definitions.wanted.overlay
     edited = servers[0].edited if servers else None
     return [*directory.list_unknown_settings(overlay, fresh, edited)]
 
 
 def find_conflicts(
-    context: Context, image: Image, servers: Sequence[ServerFiles]
+    context: Context, fresh: Files, servers: Sequence[ServerFiles]
 ) -> Iterator[Finding]:
-    overlay, fresh = context.definitions.wanted.overlay, read_image_files(context, image)
+    overlay = context.definitions.wanted.overlay
     accepted, is_clone = context.accepted.items, context.config.clone is not None
     for server in servers if fresh else ():
         merge = Merge(overlay, server.name, server.edited, fresh, accepted, is_clone)

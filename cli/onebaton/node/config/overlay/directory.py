@@ -18,7 +18,7 @@ from onebaton.node.config.overlay.model import (
     read_values,
     syntax_of,
 )
-from onebaton.node.config.overlay.syntax import REFERENCE, InvalidLineError, Key
+from onebaton.node.config.overlay.syntax import REFERENCE, InvalidLineError
 
 MAX_FILES, MAX_KIB = 1000, 256
 #: Left by editors, package managers and interpreters.
@@ -55,17 +55,17 @@ def list_unknown_settings(overlay: Overlay, image: Files, edited: Edited | None)
     present, originals = (edited.present, edited.originals) if edited else ({}, {})
     for name in sorted(overlay.keys() & image.keys()):
         syntax = syntax_of(name, is_shipped=True)
+        words, former_words = _list_words(image[name]), _list_words(originals.get(name))
+        in_effect = read_values(syntax, present.get(name))
         for key in read_changes(syntax, overlay[name], {}):
-            if _mentions(image[name], key):
-                continue
-            is_known = name in originals and _mentions(originals[name], key)
-            if not (is_known and key in read_values(syntax, present.get(name))):
+            own = {*re.findall(r"\w+", f"{key.name} {key.attribute}".lower())}
+            is_migrated = own <= former_words and key in in_effect
+            if not (own <= words or is_migrated):
                 yield f"/{name} of the release does not mention {key}: check its spelling"
 
 
-def _mentions(file: File, key: Key) -> bool:
-    words = {*re.findall(r"\w+", file.text.lower())}
-    return words.issuperset(re.findall(r"\w+", f"{key.name} {key.attribute}".lower()))
+def _list_words(file: File | None) -> set[str]:
+    return {*re.findall(r"\w+", file.text.lower())} if file is not None else set()
 
 
 def write_overlay(directory: Path, before: Overlay, after: Overlay) -> list[Path]:
