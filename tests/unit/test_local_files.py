@@ -173,6 +173,13 @@ vm|13|db|2|qcow2
     assert usage.hosts == {"192.0.2.1": {"4", "5"}}
 
 
+@pytest.mark.parametrize(
+    "row", ["market|", "market|apps", "datastore|1|||0|ssh", "datastore|0|.||1|ssh"]
+)
+def test_only_an_absolute_path_is_a_place(row):
+    assert parse_usage(row.replace("|", "\t"), "192.0.2.1").places == frozenset()
+
+
 def test_the_last_move_is_read_from_the_history_records():
     def times(prolog, begin=0, end=0):
         return f"<PSTIME>{prolog}</PSTIME><ESTIME>{begin}</ESTIME><EETIME>{end}</EETIME>"

@@ -25,7 +25,7 @@ for_each_directory() {
   local directory kind first
   locate_storage
   printf '%s\n' "$datastores"/* ${placed[@]+"${placed[@]}"} "$also" | sort -u | while IFS= read -r directory; do
-    [ -n "$directory" ] || continue
+    [[ $directory == /* ]] || continue
     kind=shared
     if is_local_directory "$directory"; then kind=own; fi
     if [[ $'\n'$also$'\n' != *$'\n'"$directory"$'\n'* ]]; then

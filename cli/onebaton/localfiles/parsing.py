@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from posixpath import dirname, normpath
+from posixpath import dirname, isabs, normpath
 
 from onebaton.localfiles.model import Directory, Entry, Listing, Owner, stem_of
 from onebaton.localfiles.usage import DriverWork, Move, Usage
@@ -85,6 +85,7 @@ def parse_usage(output: str, address: str) -> Usage:
     }
     images = {image.path: image for image in sources if dirname(image.path) in unbridged}
     persistent = {normpath(source): vms.split() for source, vms in rows.get("persistent", ())}
+    markets = {normpath(path) for (path,) in rows.get("market", ())}
     started = _list_started(rows)
     return Usage(
         owners=images | _parse_vms(rows.get("vm", ()), paths),
@@ -96,7 +97,8 @@ def parse_usage(output: str, address: str) -> Usage:
         arriving=frozenset(number for (number,) in rows.get("arriving", ())),
         work=_parse_work(rows),
         moving=_parse_vms(rows.get("moving", ()), paths),
-        places=frozenset(unbridged | systems | {normpath(p) for (p,) in rows.get("market", ())}),
+        # An empty path would become ".", the directory in which a script happens to run.
+        places=frozenset(filter(isabs, unbridged | systems | markets)),
         systems=frozenset(systems),
         persistent=frozenset(persistent),
         attached=frozenset(path for path, vms in persistent.items() if started.intersection(vms)),
