@@ -126,6 +126,27 @@ def test_a_call_outlasts_a_downtime_that_is_longer_than_its_timeout(one):
     assert [result.payload for result in one.drivers.read(one.host, "b").results] == ["answer"]
 
 
+@pytest.mark.parametrize("is_killed", [True, False])
+def test_a_running_hook_ends_before_the_hook_manager_is_stopped(one, is_killed):
+    one.sh("rm -f /tmp/hooked /tmp/begun; systemctl start opennebula-hem")
+    one.sh(f"ip address replace {one.lab.vip.cidr} dev eth0")
+    one.sh(f"echo 'touch /tmp/begun; {GATE}; touch /tmp/hooked' > /tmp/events")
+    wait_for(lambda: bool(one.sh("ls /tmp/begun 2>/dev/null || true")), "the hook")
+    one.drivers.keep(one.host, f"hook{is_killed:d}")
+    if is_killed:
+        one.kill()
+        time.sleep(4)
+        assert one.drivers.list_running(one.host)
+    else:
+        one.drivers.cancel(one.host)
+    one.sh("touch /tmp/open")
+    one.wait_for_end()
+    wait_for(lambda: bool(one.sh("ls /tmp/hooked 2>/dev/null || true")), "the hook's end")
+    state = "inactive" if is_killed else "active"
+    wait_for(lambda: one.sh("systemctl is-active opennebula-hem || true") == state, state)
+    one.sh("systemctl stop opennebula-hem")
+
+
 def test_an_operators_own_endpoint_is_an_obstacle(one):
     one.sh(f"echo http://localhost:2633/RPC2 > {LINK}")
     obstacle = one.drivers.examine(one.host).obstacle

@@ -19,7 +19,7 @@ from onebaton.operations.survey import TIMEOUT_S, read_history, term_of
 from onebaton.util.lists import grouped
 from onebaton.zone.api import image_state, lcm_state_name, vm_state_name
 
-_PROGRAMS = ("spooler.rb", "driver.rb", "control_groups.rb", "relay.rb", "processes.rb")
+_PROGRAMS = ("spooler.rb", "driver.rb", "hooks.rb", "control_groups.rb", "relay.rb", "processes.rb")
 
 
 @dataclass(frozen=True)
@@ -33,6 +33,7 @@ class SshDrivers(NodeAdapter, Drivers):
         files = {name: shell.text_of(f"operations/handover/{name}") for name in _PROGRAMS}
         files["database.sh"] = self._script("operations/handover/database.sh")
         files["stamps.sh"] = self._script("operations/handover/stamps.sh")
+        files["release_hooks.sh"] = self._script("operations/handover/release_hooks.sh", id=spool)
         with tarfile.open(fileobj=(packed := io.BytesIO()), mode="w") as archive:
             for name, text in files.items():
                 member = tarfile.TarInfo(name)

@@ -289,4 +289,4 @@ def _list_rows(kept: KeptDrivers, spool: Spool | None) -> Iterator[OperationRow]
         state = "undelivered" if stamp.subject in answered else other
         yield OperationRow(str(stamp), kept.host.name, state)
     if not stamps and other != "interrupted":
-        yield OperationRow("a driver's action", kept.host.name, other)
+        yield OperationRow("a driver's action or a hook", kept.host.name, other)

@@ -29,6 +29,15 @@ wait_until has_no_armed_spooler || give_up "the spooler"
 install -d -m 0700 "/var/lib/onebaton/drivers/$id" "/run/$unit"
 cp "$files"/* "/run/$unit"
 mkfifo "/run/$unit"/{commands,answers}
+hook_manager=$(systemctl show -p MainPID --value opennebula-hem.service)
+hook_driver=0
+if [ "${hook_manager:-0}" != 0 ]; then
+  hook_driver=$(pgrep --oldest --full --parent "$oned" '/mads/one_hm[_.]') || hook_driver=0
+  # Stopping it would kill the hooks that run, and drop the events that wait.
+  mkdir -p /run/systemd/system/opennebula-hem.service.d
+  printf '[Unit]\nRefuseManualStop=yes\n' > "/run/systemd/system/opennebula-hem.service.d/$unit.conf"
+  systemctl daemon-reload
+fi
 exec {ready}<> "/run/$unit/answers"
 # However it ends, no driver stays stopped, and no script is killed.
 # shellcheck disable=SC2086 # several drivers
@@ -37,8 +46,13 @@ systemd-run --quiet --collect --unit "$unit" --description "Keep OpenNebula's dr
   -p "Slice=$(systemctl show -p Slice --value opennebula.service)" -p KillMode=process \
   -p TasksMax=infinity -p OOMPolicy=continue \
   -p "ExecStopPost=-/bin/sh -c 'kill -CONT $(cut -d : -f 2 <<< "$drivers" | xargs) 2>/dev/null'" \
+  -p "ExecStopPost=-/bin/bash --norc release_hooks.sh" \
   ruby --disable-gems spooler.rb "/var/lib/onebaton/drivers/$id" "$unit.service" "${DEADLINE_FACTOR:-1}" \
-  "$oned" $drivers || { rm -r "/run/${unit:?}"; give_up "the spooler"; }
+  "$oned" "${hook_manager:-0}" "$hook_driver" $drivers || {
+  bash --norc "/run/$unit/release_hooks.sh"
+  rm -r "/run/${unit:?}"
+  give_up "the spooler"
+}
 
 start_relay() {
   [ ! /var/lib/one/.one/one_endpoint -ef /run/onebaton-relay/endpoint ] || return 0

@@ -1,5 +1,6 @@
 # Lets the drivers of oned outlive it, and writes their results to a directory (docs/operations.md).
-# Arguments: that directory, this unit, the deadline factor, oned's process, and KIND:PID of each driver.
+# Arguments: that directory, this unit, the deadline factor, oned's process, the hook manager's and
+# its driver's (0 if there is none), and KIND:PID of each other driver.
 #
 # While oned runs, it answers commands in the FIFO "commands":
 #
@@ -10,6 +11,7 @@
 #   cancel  undo everything; that also happens if no command follows
 require_relative 'control_groups'
 require_relative 'driver'
+require_relative 'hooks'
 
 class Spooler
   ARMED_S = 900
@@ -19,18 +21,20 @@ class Spooler
   # Between two actions, a driver has no thread for an instant.
   IDLE_S = 1
 
-  def initialize(spool, unit, factor, oned, *drivers)
+  def initialize(spool, unit, factor, oned, hook_manager, hook_driver, *drivers)
     @spool = spool
     @factor = factor.to_f
     @oned = oned.to_i
     @drivers = drivers.map { |word| word.split(':') }.map { |kind, pid| Driver.new(kind, pid.to_i) }
+    @hooks = Hooks.new(hook_manager.to_i, hook_driver.to_i)
+    @kept = [*@drivers.map(&:pid), hook_driver.to_i]
     @groups = ControlGroups.new(unit)
     @commands, @answers = %w[commands answers].map { |name| File.open(name, 'r+') }
     @database = IO.popen(%w[bash database.sh], 'r+')
   end
 
   def run
-    @groups.take(@oned, @drivers.map(&:pid))
+    @groups.take(@oned, @kept)
     last_applied
     @answers.syswrite("ready\n")
     obey
@@ -38,8 +42,10 @@ class Spooler
     @database.close_write
     return @groups.give_back if Processes.alive?(@oned)
 
+    hooks = Thread.new { @hooks.finish }
     save_operations
     collect
+    hooks.join
     # At the end of its input, a driver would carry out a request that oned has not written whole.
     @drivers.each { |driver| Processes.signal('KILL', driver.pid) if Processes.alive?(driver.pid) }
   end
@@ -66,7 +72,7 @@ class Spooler
 
   def hold
     @drivers.each(&:stop)
-    @groups.take(@oned, @drivers.map(&:pid))
+    @groups.take(@oned, @kept)
     @deadline = Processes.now + (HELD_S * @factor)
   end
 
