@@ -296,6 +296,9 @@ class FrontEndService(Protocol):
         :param serving: the other generation's addresses, which its machine can still call.
         """
 
+    def start_held_solo(self, host: SshTarget) -> None:
+        """As :meth:`start_held` of a leader, for a server without Raft: it is suspended instead."""
+
     def wait_admissible(
         self, host: SshTarget, *, timeout_s: float, meanwhile: Callable[[], object] = lambda: None
     ) -> None:
@@ -329,6 +332,12 @@ class FrontEndService(Protocol):
 
     def note_parked(self, host: SshTarget, at: float | None) -> None:
         """Record on the node when its server was parked; ``None`` if it is in service again."""
+
+    def prepare_services(self, host: SshTarget) -> None:
+        """Let OneGate, OneFlow and the hook manager stand by on the machine that is to lead.
+
+        They serve as soon as it leads, and are stopped if it does not within minutes.
+        """
 
     def cut_off_leader(self, host: SshTarget, *, drain_s: float) -> None:
         """Stop a leader immediately and permanently (``node/service/cut_off.sh``).

@@ -27,7 +27,7 @@ from onebaton.cutover.single import remove_change_log
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError, UnavailableError
 from onebaton.model.world import World
 from onebaton.rollout.steps.proof import leads
-from onebaton.rollout.steps.step import require_leads
+from onebaton.rollout.steps.step import preparing, require_leads
 
 
 class Cut:
@@ -57,7 +57,8 @@ class Cut:
         actions[phase]()
 
     def begin(self) -> None:
-        self.method.prepare()
+        with preparing(self.ctx, self.new.host):
+            self.method.prepare()
         with (
             self.method.with_migrators_started(),
             self.ctx.guard.quiesce(self.world, self.release) as recheck,

@@ -23,8 +23,6 @@ from onebaton.zone.api import OneZone
 #: Of an inspection or a command; the removal of a large volume is the slowest.
 TIMEOUT_S = 300.0
 CONNECT_S = 10
-#: How long OneFlow's requests in progress are waited for.
-DRAIN_S = 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,14 +113,13 @@ class SshOperations(Operations):
         script = shell.script(
             "operations/pause.sh",
             limit_s=math.ceil(limit_s),
-            drain_s=self._scale(DRAIN_S),
             resume=shell.text_of("operations/resume.sh"),
         )
-        self.ssh.run(leader.host, script, what="pausing the scheduler and OneFlow")
+        self.ssh.run(leader.host, script, what="pausing the scheduler")
 
     def resume(self, leader: Member) -> None:
         script = shell.script("operations/resume.sh")
-        self.ssh.run(leader.host, script, what="resuming the scheduler and OneFlow")
+        self.ssh.run(leader.host, script, what="resuming the scheduler")
 
     def _look(self, leader: Member) -> Survey:
         return Survey(self.ssh, self.api, self.database, leader)

@@ -146,7 +146,7 @@ class DowntimeGuard(OperationGuard):
         except OnebatonError as error:
             if not self.may_interrupt:
                 raise
-            self.reporter.warn(f"the scheduler and OneFlow were not paused: {error.message}")
+            self.reporter.warn(f"the scheduler was not paused: {error.message}")
 
     def _wait(self, world: World, successor: str, until: float) -> bool:
         has_waited = False

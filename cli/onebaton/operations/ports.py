@@ -32,6 +32,6 @@ class Operations(Protocol):
     def perform(self, leader: Member, operation: Operation, action: Action) -> None: ...
 
     def pause(self, leader: Member, *, limit_s: float) -> None:
-        """Pause the scheduler, and hold OneFlow's new requests back, for ``limit_s`` at most."""
+        """Pause the scheduler for ``limit_s`` at most."""
 
     def resume(self, leader: Member) -> None: ...

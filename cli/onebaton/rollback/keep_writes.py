@@ -31,7 +31,7 @@ from onebaton.rollback.ports import Conversion, Reversal
 from onebaton.rollback.quotas import Repair, correct_quotas
 from onebaton.rollback.undo import undo
 from onebaton.rollout.steps.files import FileHandOver
-from onebaton.rollout.steps.step import StepContext
+from onebaton.rollout.steps.step import StepContext, preparing
 
 #: Before the downtime, rounds of conversion are repeated until one is this short, or this often.
 SHORT_ROUND_S, MAX_ROUNDS = 1.0, 4
@@ -69,7 +69,8 @@ class KeepWrites(Method):
             with self._undoing_on_error(switch):
                 conversion.activate()
                 conversion.copy_secrets(source)
-                held = HeldServers.start(switch.old, switch.new.hosts, self.reversal)
+                with preparing(ctx, switch.old.source):
+                    held = HeldServers.start(switch.old, switch.new.hosts, self.reversal)
                 _catch_up(ctx, conversion, source)
                 recheck = afterwards.enter_context(switch.quiesce())
                 files.require_little_left()
@@ -87,7 +88,9 @@ class KeepWrites(Method):
             self._release(switch, limit_s)
             held.wait_until_serving()
             on_each(switch.new.hosts, ctx.auto_restart.cancel_auto_restart)
-            yield notes + [_OLD_QUOTAS] * (bool(held.hosts) and conversion.has_new_settings())
+            if held.keeps_old_quotas and conversion.has_new_settings():
+                notes.append(_OLD_QUOTAS)
+            yield notes
 
     def _release(self, switch: Switch, limit_s: float) -> None:
         """Without an answer nothing is undone: the machines act on the decision by themselves."""

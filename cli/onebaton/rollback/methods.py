@@ -18,7 +18,7 @@ from onebaton.rollback.model import Sides
 from onebaton.rollback.new_generation import NewGeneration
 from onebaton.rollback.ports import Reversal
 from onebaton.rollback.sides import has_new_leader
-from onebaton.rollout.steps.step import StepContext
+from onebaton.rollout.steps.step import StepContext, preparing
 
 
 @dataclass(slots=True)
@@ -103,7 +103,8 @@ class DiscardWrites(Method):
             found = losses.compare(comparison, sides)
             if is_undecided(switch.world, switch.record):
                 losses.require_accepted(found, switch.ctx.accepted, self.retry_command)
-            comparison.align()
+            with preparing(switch.ctx, switch.old.source):
+                comparison.align()
             afterwards.enter_context(switch.quiesce())
             leader = switch.new.find_leader()
             switch.begin(self.kind)

@@ -7,7 +7,7 @@ from typing import NamedTuple, Protocol
 from onebaton.model.world import World
 from onebaton.ports import Reporter
 from onebaton.rollout.plan import Plan
-from onebaton.rollout.steps.step import Applying, Step, Timed
+from onebaton.rollout.steps.step import Applying, Preparing, Step, Timed
 from onebaton.state import journal
 from onebaton.views import Ending, StageRow, StepRow
 
@@ -56,7 +56,7 @@ class Warned(NamedTuple):
         return f"warning: {self.text}"
 
 
-StepEvent = StepBegun | Applying | Timed | StepEnded
+StepEvent = StepBegun | Applying | Preparing | Timed | StepEnded
 Event = Observed | Planned | StepEvent | StageRow | Paused | RunChanged | Warned
 
 

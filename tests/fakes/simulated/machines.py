@@ -562,6 +562,15 @@ class FakeFrontEnds:
         self._asked("start_held", host)
         FakeFrontEnds.start_waiting(self, host, Server(-1, host.name, ""), term=1)
 
+    def start_held_solo(self, host: SshTarget) -> None:
+        """It is suspended, so there is no oned that could answer."""
+        machine = self._asked("start_held_solo", host)
+        machine.masked = machine.enabled = False
+        machine.waiting = WaitingState.READY
+
+    def prepare_services(self, host: SshTarget) -> None:
+        """No service is simulated."""
+
     def wait_admissible(
         self, host: SshTarget, *, timeout_s: float, meanwhile: Callable[[], object] = lambda: None
     ) -> None:

@@ -41,7 +41,7 @@ def run(directory: Path, script: str, spooler: str = "") -> process.Completed:
 def cut_off(*, changes_leader: str = "yes") -> str:
     known = {"vips": "127.0.0.2", "port": 1, "grpc_port": 2, "servers": "", "ending": "end"}
     known |= {"looks": 0, "drain_polls": 0, "pause_s": 0, "changes_leader": changes_leader}
-    return shell.script("node/service/cut_off.sh", known)
+    return shell.script("node/service/cut_off.sh", known, services_drain_s=0)
 
 
 @pytest.fixture

@@ -22,6 +22,7 @@ from onebaton.node.config.firewall import apply_firewall
 from onebaton.node.config.inherit import NodeChanges
 from onebaton.node.config.simulation import install_simulator, with_simulated_drivers
 from onebaton.node.database.mariadb import NodeDatabase, literal
+from onebaton.node.leader_services.adapter import make_installation
 
 
 @dataclass(frozen=True)
@@ -76,6 +77,7 @@ class NodeSetup(NodeChanges):
             hook=str(PurePosixPath(HOOKS, hook.command or "")),
             interfaces=" ".join(interface for interface, _ in hook.vips),
         )
+        script += make_installation(config, host)
         run(script, what="writing oned.conf", stdin=b"\n".join([*lines, b""]))
 
     def check_syntax(self, host: SshTarget) -> None:

@@ -58,9 +58,6 @@ unfence() {
   mv -f $known.new $known
   rm -f $known.next
   free_unit
-  # These services started with oned, and still know the zone's hooks and clusters of that time. The
-  # leader's hook starts them again.
-  stop_leader_services
   arm_hooks
   lower_fence
 }

@@ -4,6 +4,8 @@
 # The unit is masked first, so that systemd does not start oned again (Restart=on-failure); the zone
 # is still served meanwhile. Then, except for connections from this machine itself:
 #
+# 0. In a leader change, new connections to the other ports of the virtual IP are dropped. OneGate
+#    and OneFlow answer their requests, for which they need the API, and are killed.
 # 1. New connections are dropped, not refused (docs/opennebula.md, "Clients of a hand-over").
 # 2. Requests over open connections (gRPC, HTTP keep-alive) are dropped too, once every client that
 #    had just connected has sent its request. Otherwise those would be reset.
@@ -27,32 +29,36 @@
 # The function that ends oned.
 : "${ending:?}"
 # yes: a planned leader change. Any other server is stopped whatever became of a spooler.
-: "${changes_leader:?}"
+: "${changes_leader:?}" "${services_drain_s:?}"
 source unit.sh
 source spooler.sh
+source ../leader_services/drain.sh
 
 outside="! -i lo -p tcp -m multiport --dports $port,$grpc_port"
 connections="$outside --syn -j DROP"
 requests="$outside --tcp-flags PSH PSH -j DROP"
+others="! -i lo -p tcp -d ${vips// /,} -m multiport ! --dports $port,$grpc_port --syn -j DROP"
 # shellcheck disable=SC2086 # the rules are several words
 remove_block() {
   nft delete table inet onebaton_cut 2>/dev/null || true
   while iptables -w 1 -D INPUT $connections 2>/dev/null; do :; done
   while iptables -w 1 -D INPUT $requests 2>/dev/null; do :; done
+  while iptables -w 1 -D INPUT $others 2>/dev/null; do :; done
 }
 # shellcheck disable=SC2086
 drop() {
-  nft "add rule inet onebaton_cut input tcp dport { $port, $grpc_port } tcp flags $1 drop" \
-    2>/dev/null || iptables -w 1 -I INPUT $2 2>/dev/null || true
+  nft "add rule inet onebaton_cut input $1 drop" 2>/dev/null || iptables -w 1 -I INPUT $2 2>/dev/null || true
 }
-# Each poll is downtime, so it reads the connections once. $1 is a pattern of what connections.awk prints.
+api="{ $port, $grpc_port }" is_new='tcp flags & (fin|syn|rst|ack) == syn'
 read -r -d '' classify <<'AWK' || true
 source connections.awk
 AWK
+# has_connection WORDS [FILTER PORT]: WORDS is a pattern of what connections.awk prints, by default
+# for oned's ports. Each poll is downtime, so it reads the connections once.
 has_connection() {
-  local ports="sport = :$port or dport = :$port or sport = :$grpc_port or dport = :$grpc_port"
-  [[ $(ss -Htni state established state syn-recv "$ports" |
-    awk -v port="$port" -v grpc_port="$grpc_port" -v servers="$servers" "$classify") =~ $1 ]]
+  local filter=${2:-sport = :$port or dport = :$port or sport = :$grpc_port or dport = :$grpc_port}
+  [[ $(ss -Htni state established state syn-recv "$filter" |
+    awk -v port="${3:-$port}" -v grpc_port="$grpc_port" -v servers="$servers" "$classify") =~ $1 ]]
 }
 # The successor asks for this server's vote within a second, which systemd's clean-up can outlast.
 # If that call is dropped instead of refused, the election takes a second longer.
@@ -79,13 +85,17 @@ remove_block
 nft 'add table inet onebaton_cut
   add chain inet onebaton_cut input { type filter hook input priority -10; }
   add rule inet onebaton_cut input iifname "lo" accept' 2>/dev/null || true
-drop '& (fin|syn|rst|ack) == syn' "$connections"
+if [ "$changes_leader" = yes ]; then
+  drop "ip daddr { ${vips// /, } } tcp dport != $api $is_new" "$others"
+  drain_services "$services_drain_s"
+fi
+drop "tcp dport $api $is_new" "$connections"
 # At most half of the drain: a connection that is never used would be waited for too.
 for _ in $(seq $((drain_polls / 2))); do
   sleep "$pause_s"
   has_connection connecting || break
 done
-drop '& psh == psh' "$requests"
+drop "tcp dport $api tcp flags & psh == psh" "$requests"
 # Ends when two polls in a row find nothing: between two records a follower has nothing to confirm.
 quiet=0 awaited='waiting|confirming|grpc'
 for try in $(seq "$looks"); do

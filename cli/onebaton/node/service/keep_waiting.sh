@@ -19,41 +19,13 @@
 # Empty, leader or follower. A held server never admits itself, and ends after held_s seconds.
 : "${held_as?}" "${held_s:?}"
 source unit.sh
+source raft_status.sh
 
 declare -i term  # set by start_waiting.sh
 is_following=no
 leave() { [ $is_following = yes ] || { mask_unit; kill_oned; drop_lock; }; }
 trap leave EXIT
 trap '' PIPE
-
-# call METHOD PARAMETERS: set $answer. Only builtins are used, so that no process has the password
-# in its arguments, and a server can wait for days at no cost.
-call() {
-  local session='' body api
-  answer=''
-  IFS= read -r session < /var/lib/one/.one/one_auth || true
-  session=${session//'&'/'&amp;'}
-  session=${session//'<'/'&lt;'}
-  session=${session//'>'/'&gt;'}
-  body="<?xml version=\"1.0\"?><methodCall><methodName>$1</methodName><params>"
-  body+="<param><value><string>$session</string></value></param>$2</params></methodCall>"
-  { exec {api}<>"/dev/tcp/$address/$port"; } 2>/dev/null || return 0
-  printf 'POST /RPC2 HTTP/1.0\r\nContent-Type: text/xml\r\nContent-Length: %d\r\n\r\n%s' \
-    ${#body} "$body" >&$api || true
-  read -r -d '' -t $((5 * ${DEADLINE_FACTOR:-1})) -u $api answer || true
-  exec {api}>&-
-}
-
-candidate=1 follower=2
-# Set $role and $seen_term; both are empty without an answer.
-read_status() {
-  role='' seen_term=''
-  call one.zone.raftstatus ''
-  [[ $answer =~ [\;\<]STATE(\&gt\;|\>)([0-9]) ]] || return 0
-  role=${BASH_REMATCH[2]}
-  [[ $answer =~ [\;\<]TERM(\&gt\;|\>)([0-9]+) ]]
-  seen_term=${BASH_REMATCH[2]}
-}
 
 # An empty heartbeat in its own term writes nothing, and restarts its election timer.
 send_heartbeat() {
@@ -77,12 +49,7 @@ stand_for_election() {
   done
 }
 
-is_released() {
-  local decision=''
-  [ "$held_as" = leader ] || return 1
-  { read -r decision < /var/lib/onebaton-cut/decision; } 2>/dev/null || true
-  [ "$decision" = released ]
-}
+is_released() { [ "$held_as" = leader ] && is_cut_released; }
 
 # Sleep a moment; fail if oned or the client that holds the row has ended.
 pause() {

@@ -17,9 +17,9 @@ from onebaton.model.facts import WaitingState
 from onebaton.model.node import SshTarget
 from onebaton.model.zone import Server
 from onebaton.node.access.ssh import SHORT_TIMEOUT_S
-from onebaton.node.adapter import NodeAdapter
 from onebaton.node.database import object_xml
 from onebaton.node.database.mariadb import sql
+from onebaton.node.leader_services.adapter import LeaderServices
 from onebaton.node.raft import raft_log
 from onebaton.node.service.oned_log import hide_secrets
 from onebaton.node.service.start_failure import explain_start
@@ -34,11 +34,13 @@ HELD_S = 900
 SIGKILL_RESERVE_S = 30.0
 #: Seconds in which a server that is stopped permanently answers requests in progress.
 DRAIN_S = 0.2
-#: Followers wait this long, beyond the drain, for their leader's stop: too short for an election.
+#: Seconds in which a leader's OneGate and OneFlow answer requests in progress.
+SERVICES_DRAIN_S = 3
+#: Followers wait this long, beyond the drains, for their leader's stop.
 LEADER_STOP_S = 3.0
 
 
-class OnedService(NodeAdapter):
+class OnedService(LeaderServices):
     """Implements ``FrontEndService`` with ``opennebula.service``."""
 
     # Starting oned
@@ -85,6 +87,16 @@ class OnedService(NodeAdapter):
 
     def start_held(self, host: SshTarget, *, leads: bool, serving: Sequence[str]) -> None:
         self._start_keeper(host, 1, (), "leader" if leads else "follower", serving)
+
+    def start_held_solo(self, host: SshTarget) -> None:
+        factor = self.config.deadline_factor
+        keeper = self._script(
+            "node/service/keep_solo.sh",
+            start_s=round(self.config.timeouts.start_s),
+            held_s=round(HELD_S * factor),
+        )
+        script = self._script("node/service/start_solo.sh", keeper=keeper)
+        self._run_slow(host, script, "starting oned as a held server")
 
     def _start_keeper(
         self,
@@ -224,6 +236,7 @@ class OnedService(NodeAdapter):
             drain_polls=f"{drain_s / poll_s:.0f}",
             pause_s=poll_s / 2,
             ending=ending,
+            services_drain_s=SERVICES_DRAIN_S,
             changes_leader="yes" if changes_leader else "no",
             servers=" ".join(server.address for server in servers),
         )
@@ -231,7 +244,7 @@ class OnedService(NodeAdapter):
 
     def freeze(self, leader: SshTarget, others: Sequence[SshTarget], *, drain_s: float) -> None:
         # All scripts start at once, and each ends its server even if this run dies.
-        wait_s = 5 * drain_s + LEADER_STOP_S
+        wait_s = SERVICES_DRAIN_S + 5 * drain_s + LEADER_STOP_S
         follower = self._script("node/service/freeze.sh", wait_s=f"{wait_s:.1f}")
         leader_ended = threading.Event()
 

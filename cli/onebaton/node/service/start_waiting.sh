@@ -60,11 +60,4 @@ fi
 sql "$database" -e "REPLACE INTO system_attributes (name, body) VALUES ('RAFT_STATE',
   '<TEMPLATE><TERM><![CDATA[$((term - 1))]]></TERM><VOTEDFOR><![CDATA[-1]]></VOTEDFOR></TEMPLATE>')"
 
-set_waiting_state starting
-printf 'term=%d\n%s\n' "$term" "$keeper" > $waiting/keeper
-name=onebaton-waiting-$$
-systemd-run --quiet --collect --unit "$name" -p TimeoutStopSec=5 \
-  --description 'Keep oned out of Raft until it follows a leader' \
-  -E PATH="$PATH" -E LC_ALL=C -E DEADLINE_FACTOR="${DEADLINE_FACTOR:-1}" \
-  bash --norc -euo pipefail $waiting/keeper
-systemctl show -p MainPID --value "$name" > $waiting/pid
+printf 'term=%d\n%s\n' "$term" "$keeper" | start_keeper 'Keep oned out of Raft until it follows a leader'

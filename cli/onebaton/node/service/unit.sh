@@ -128,10 +128,16 @@ drop_vips() {
 
 drop_lock() { oned_runs || rm -f /var/lock/one/one; }
 
-# Stop the services of the leader's hook (vip.sh). A missing one does not block stopping the others.
+# Stop the services of the leader's hook (vip.sh), also if they only stand by. A missing one does not
+# block stopping the others.
 stop_leader_services() {
-  systemctl stop --no-block opennebula-{flow,gate,form,ks,hem}.service opennebula-showback.timer \
-    2>/dev/null || true
+  systemctl stop --no-block onebaton-services.service opennebula-{flow,gate,form,ks,hem}.service \
+    opennebula-showback.timer 2>/dev/null || true
+}
+
+# Those that serve clients or act by themselves. Their connections are closed at once.
+kill_leader_services() {
+  systemctl kill -s KILL opennebula-{flow,gate,form,ks}.service 2>/dev/null || true
 }
 
 require_gone() {

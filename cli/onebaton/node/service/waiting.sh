@@ -46,6 +46,24 @@ restore_lock_wait() {
   rm -f $waiting/lock-wait
 }
 
+# start_keeper DESCRIPTION: run the script on standard input as a unit of its own.
+start_keeper() {
+  local name=onebaton-waiting-$$
+  set_waiting_state starting
+  cat > $waiting/keeper
+  systemd-run --quiet --collect --unit "$name" -p TimeoutStopSec=5 --description "$1" \
+    -E PATH="$PATH" -E LC_ALL=C -E DEADLINE_FACTOR="${DEADLINE_FACTOR:-1}" \
+    bash --norc -euo pipefail $waiting/keeper
+  systemctl show -p MainPID --value "$name" > $waiting/pid
+}
+
+# Whether cutover/decision.sh lets the held leader on this machine serve.
+is_cut_released() {
+  local decision=''
+  { read -r decision < /var/lib/onebaton-cut/decision; } 2>/dev/null || true
+  [ "$decision" = released ]
+}
+
 end_keeper() {
   local pid
   if find_keeper && [ "$pid" != $$ ]; then kill -KILL "$pid" 2>/dev/null || true; fi

@@ -26,6 +26,7 @@ from onebaton.rollout.steps.step import (
     StepContext,
     host_of,
     member_named,
+    preparing,
     require_leads,
     stopped_member,
 )
@@ -147,8 +148,9 @@ class HandOver(Step):
             return True if lag <= IN_SYNC_RECORDS else Pending(f"{lag} records behind")
 
         files = self._files(ctx, world)
-        files.copy_logs()
-        files.copy_ahead()
+        with preparing(ctx, member_named(world, self.to_server).host):
+            files.copy_logs()
+            files.copy_ahead()
         with ctx.guard.quiesce(world, self.find_next_release(world)) as look:
             files.catch_up(lambda: look() | ctx.guard.hold_results())
             ctx.wait_for(

@@ -8,7 +8,8 @@ they copy data from another machine.
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Container, Iterable, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from typing import ClassVar, NamedTuple
 
@@ -52,6 +53,12 @@ class Applying(NamedTuple):
     """An event: a step has passed its check, and begins to change something."""
 
     step: Step
+
+
+class Preparing(NamedTuple):
+    """An event: a step that changes the leader begins or ends slow work, without any downtime."""
+
+    is_over: bool
 
 
 class Timed(NamedTuple):
@@ -109,7 +116,7 @@ class StepContext:
     deadline_factor: float = 1.0
     require_lock: Callable[[], None] = lambda: None
     watch: Callable[[], None] = lambda: None
-    emit: Callable[[Applying | Timed], None] = lambda _event: None
+    emit: Callable[[Applying | Preparing | Timed], None] = lambda _event: None
     guard: OperationGuard = field(default_factory=OperationGuard)
 
     def endpoint(self, address: str) -> str:
@@ -297,6 +304,18 @@ def leader_of(world: World) -> Member:
             resolution="Check `onebaton status`.",
         )
     return world.leader
+
+
+@contextmanager
+def preparing(ctx: StepContext, next_leader: SshTarget) -> Iterator[None]:
+    """Run the slow work before a leader change, and then let the next leader's services stand by.
+
+    Meanwhile the probe writes less, so that the next leader does not fall behind.
+    """
+    ctx.emit(Preparing(is_over=False))
+    yield
+    ctx.frontends.service.prepare_services(next_leader)
+    ctx.emit(Preparing(is_over=True))
 
 
 def require_leads(ctx: StepContext, leader: Server) -> RaftStatus:

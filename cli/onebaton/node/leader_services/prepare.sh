@@ -1,0 +1,47 @@
+# shellcheck shell=bash
+# Start stand_by.sh, and wait until the services are ready. Prints those that are not.
+: "${stand_by:?}" "${clean_up:?}" "${await_lead:?}" "${wait_s:?}"
+source standby.sh
+
+units=$(list_leader_units)
+[ -n "$units" ] || exit 0
+
+# Print the units that have yet to load, to subscribe to oned's events, or to listen.
+list_unready() {
+  local name web_port
+  for name in $loadable; do
+    name=${name%.service}
+    [ -e "$standby/loaded/one${name#*-}" ] || echo "$name.service"
+  done
+  if [[ $units == *-hem.service* ]] && oned_runs && [ -z "$(ss -Htn state established "dport = :$events_port")" ]; then
+    echo opennebula-hem.service
+  fi
+  web_port=$(list_service_ports | sed -n 's/^fireedge //p')
+  if [ -n "$web_port" ] && systemctl is-active --quiet opennebula-fireedge.service &&
+    [ -z "$(ss -Hltn "sport = :$web_port")" ]
+  then
+    echo opennebula-fireedge.service
+  fi
+}
+
+loadable=$(list_loadable "$units")
+events_port=$(sed -n -E 's/^:subscriber_endpoint:.*:([0-9]+).*/\1/p' /etc/one/onehem-server.conf 2>/dev/null) || true
+events_port=${events_port:-2101}
+
+systemctl stop onebaton-services.service 2>/dev/null || true
+install -d -m 0755 $standby
+install -d -m 1777 $standby/loaded
+install -m 0644 /dev/stdin $standby/await_lead.rb <<< "$await_lead"
+echo "$stand_by" > $standby/stand_by.sh
+echo "$clean_up" > $standby/clean_up.sh
+systemd-run --quiet --collect --unit onebaton-services --description "Keep the leader's services ready" \
+  -p RuntimeDirectory=onebaton-services -p "ExecStopPost=/bin/bash --norc $standby/clean_up.sh" \
+  -E PATH="$PATH" -E LC_ALL=C -E DEADLINE_FACTOR="${DEADLINE_FACTOR:-1}" \
+  bash --norc -euo pipefail $standby/stand_by.sh
+start_web_services
+
+until [ -e $standby/started ] && [ -z "$(list_unready)" ]; do
+  [ $SECONDS -lt "$wait_s" ] || break
+  sleep 0.2
+done
+list_unready

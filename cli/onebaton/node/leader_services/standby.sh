@@ -1,0 +1,20 @@
+# shellcheck shell=bash
+# What prepare.sh, stand_by.sh and clean_up.sh have in common.
+#
+# The directory exists while the services stand by. Its files: those scripts, await_lead.rb, loaded/NAME
+# (a service has loaded its code), started (all were started), and leads (they may continue).
+source leading.sh
+source ports.sh
+
+# shellcheck disable=SC2034 # for the scripts that source this one
+standby=/run/onebaton-services
+
+# Print those of the leader's units that await_lead.rb can hold.
+list_loadable() {
+  local name
+  for name in flow gate; do
+    if [[ $1 == *-$name.service* ]] && grep -q -s 'YAML\.load_file' "/usr/lib/one/one$name/one$name-server.rb"; then
+      echo "opennebula-$name.service"
+    fi
+  done
+}
