@@ -87,6 +87,8 @@ from onebaton.views import WorkloadsView
 from onebaton.zone.api import OneZone, session_of
 from onebaton.zone.divergence import DivergenceCheck
 from onebaton.zone.probe import Probe
+from onebaton.zone.service_probe import ServiceProbe
+from onebaton.zone.services import ServiceClient
 from onebaton.zone.settle import ELECTION_TIMEOUTS, SILENCE_S, Settler
 
 if TYPE_CHECKING:
@@ -275,11 +277,14 @@ class Context(contextlib.ExitStack):
             member_write_rate_hz=settings.member_write_rate_hz,
             timeout_s=settings.timeout_s,
         )
+        client = ServiceClient(self.config.zone.vips[0].address, self.session)
+        services = ServiceProbe(client.is_served, self.clock, lambda: probe.expects_downtime)
         if start:
             probe.start()
         try:
-            yield ServerProbe(probe)
+            yield ServerProbe(probe, services)
         finally:
+            services.stop()
             if (problem := probe.stop().problem) is not None:
                 self.reporter.warn(problem)
 

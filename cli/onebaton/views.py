@@ -46,7 +46,7 @@ class StepRow:
 class GapRow:
     """The longest time without a successful request of one kind.
 
-    :param target: where requests were sent: ``VIP`` or the name of a member.
+    :param target: where requests were sent: ``VIP``, or the name of a member or of a service.
     :param began_at: last success before the gap; ``ended_at`` is the first one after it.
     :param others: begin and end of all gaps that are worth showing, by time.
     """
@@ -92,6 +92,7 @@ class ReportView:
     :param run: its id; if nothing was done, no report is stored.
     :param go_on: the command to run next; empty if there is none.
     :param samples: by time, one for each change.
+    :param gaps: of the API; ``services`` has those of the other services at the virtual IP.
     :param alert: names the hypervisors that cannot run the zone's drivers; empty if all can.
     """
 
@@ -108,6 +109,7 @@ class ReportView:
     samples: tuple[SampleRow, ...] = ()
     stages: tuple[StageRow, ...] = ()
     alert: str = ""
+    services: tuple[GapRow, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -107,6 +107,7 @@ class FrontEndFacts:
     :param premigrated: if set, ``database`` and ``schema`` describe this copy.
     :param parked_at: when an operator parked its server; ``None`` if it is not parked.
     :param cluster: name of the onebaton cluster that configured it; ``None`` if none did.
+    :param service_ports: name and port of each installed service, if it holds the virtual IP.
     """
 
     oned_active: bool
@@ -133,6 +134,7 @@ class FrontEndFacts:
     lacks_vips: tuple[str, ...] = ()
     local_directories: tuple[str, ...] = ()
     bound_objects: tuple[str, ...] = ()
+    service_ports: tuple[tuple[str, int], ...] = ()
 
     @property
     def local_places(self) -> str:

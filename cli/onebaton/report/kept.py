@@ -76,11 +76,22 @@ def list_results(view: ReportView) -> list[str]:
         parts.append({0: "no election", 1: "one election"}.get(count, f"{count} elections"))
     writes = (gap for gap in view.gaps if (gap.target, gap.kind) == ("VIP", "write"))
     parts += [f"write downtime {gap.longest_s:.1f} s" for gap in writes if gap.requests]
+    parts += _name_longest_pause(view)
     parts += [step.proved for step in view.steps if step.proved]
     if view.ending != "finished" and view.samples:
         last = view.samples[-1]
         parts.append(f"{last.healthy} of {last.voters} servers healthy at the end")
     return parts
+
+
+def _name_longest_pause(view: ReportView) -> list[str]:
+    """Of all services at the virtual IP; nothing if the API is the only one."""
+    if not view.services:
+        return []
+    pauses = [(gap.longest_s, gap.target) for gap in view.services]
+    pauses += [(gap.longest_s, "API") for gap in view.gaps if gap.target == "VIP" and gap.requests]
+    longest_s, service = max(pauses)
+    return [f"longest pause {longest_s:.1f} s ({service})"]
 
 
 def is_restart(view: ReportView, server: str, first: float | None, last: float | None) -> bool:
@@ -391,7 +402,7 @@ class Picture:
         clients = [gap for gap in self._view.gaps if gap.target == "VIP"]
         servers = [gap for gap in self._view.gaps if gap.target != "VIP" and gap.others]
         for head, gaps in (
-            ("Downtime at the virtual IP", clients),
+            ("Downtime at the virtual IP", [*clients, *self._view.services]),
             ("Downtime of single servers", servers),
         ):
             if gaps:

@@ -41,4 +41,4 @@ def _tabulate(view: ReportView) -> Parts:
     if rows:
         yield Columns(("step", "began", "took", "outcome"), rows, right=("took",))
     if view.gaps:
-        yield tabulate_gaps(view.gaps)
+        yield tabulate_gaps((*view.gaps, *view.services))

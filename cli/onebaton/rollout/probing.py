@@ -7,8 +7,10 @@ from onebaton.model.world import Health, World
 from onebaton.rollout.events import Event, Observed, StepBegun, StepEnded
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.retire import Fence, Park, Retire, Swap
+from onebaton.rollout.steps.step import Preparing
 from onebaton.views import GapRow
 from onebaton.zone.probe import VIP_TARGET, Probe
+from onebaton.zone.service_probe import ServiceProbe
 
 #: A silence this long is reported even for a server that got no request, in seconds.
 UNANSWERED_S = 1.0
@@ -16,9 +18,10 @@ UNANSWERED_S = 1.0
 
 @dataclass(slots=True)
 class ServerProbe:
-    """Probes the virtual IP, and the servers that are expected to answer."""
+    """Probes the virtual IP with its services, and the servers that are expected to answer."""
 
     _probe: Probe
+    _services: ServiceProbe
     _swapped: set[str] = field(default_factory=set)
     _lacked_vip: bool = False
 
@@ -32,6 +35,8 @@ class ServerProbe:
         match event:
             case StepEnded():
                 self._probe.expects_downtime = False
+            case Preparing(is_over):
+                self._probe.expects_downtime = is_over
             case Observed(world, is_in_step=False):
                 self._follow(world)
             case StepBegun(Retire(server) | Fence(server) | Park(server) | HandOver(server)):
@@ -49,10 +54,16 @@ class ServerProbe:
             # The time before a front-end without Raft gets the address is no downtime.
             self._probe.reset(VIP_TARGET)
         self._lacked_vip = world.is_solo_without_vip and not world.cutting
+        leader = world.leader
+        if leader is not None and leader.facts is not None and leader.facts.holds_vip:
+            self._services.follow(leader.facts.service_ports)
         healthy = {m.server.name for m in world.members if m.health is Health.HEALTHY}
         self._swapped -= healthy
         servers = (m.server for m in world.members if m.server.name not in self._swapped)
         self._probe.follow({server.name: server.endpoint for server in servers})
+
+    def service_gaps(self) -> Sequence[GapRow]:
+        return self._services.stop()
 
     def gaps(self) -> Sequence[GapRow]:
         # A server that the first step stopped may have got no request: that is no gap.

@@ -1,7 +1,7 @@
 """What all changes have in common: check the platform, lock, take steps, verify, report."""
 
 import contextlib
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import cached_property, partial
@@ -291,21 +291,27 @@ class Change:
             self._is_reporting = is_nested
 
     def _gaps(self) -> tuple[GapRow, ...]:
-        """The longest of each kind, if several parts of the run were probed."""
-        longest: dict[tuple[str, str], GapRow] = {}
-        for gap in (gap for probe in self._probes for gap in probe.gaps()):
-            if gap.longest_s > longest.setdefault((gap.target, gap.kind), gap).longest_s:
-                longest[gap.target, gap.kind] = gap
-        return tuple(longest.values())
+        return _keep_longest(gap for probe in self._probes for gap in probe.gaps())
 
     def _keep(self, view: ReportView) -> ReportView:
         """Save the report in all formats, with its location as the last note."""
         location = f"{self.context.config.state}/{kept.key_of(view.run, 'html')}"
         note = ClosingNote(f"report: {location}")
-        view = replace(view, notes=(*view.notes, *self.recovery.notes, note), alert=self.alert)
+        services = _keep_longest(gap for probe in self._probes for gap in probe.service_gaps())
+        notes = (*view.notes, *self.recovery.notes, note)
+        view = replace(view, notes=notes, alert=self.alert, services=services)
         kept.keep(self.context.store, view)
         self.recovery.forget()
         return view
+
+
+def _keep_longest(gaps: Iterable[GapRow]) -> tuple[GapRow, ...]:
+    """The longest of each target and kind, if several parts of a run were probed."""
+    longest: dict[tuple[str, str], GapRow] = {}
+    for gap in gaps:
+        if gap.longest_s > longest.setdefault((gap.target, gap.kind), gap).longest_s:
+            longest[gap.target, gap.kind] = gap
+    return tuple(longest.values())
 
 
 @contextlib.contextmanager

@@ -219,7 +219,7 @@ class Tool:
             if isinstance(event, StepBegun):
                 self.before(event.step)
 
-        yield SimpleNamespace(on=on, gaps=tuple)
+        yield SimpleNamespace(on=on, service_gaps=tuple, gaps=tuple)
 
 
 def running_zone(

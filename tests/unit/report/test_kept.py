@@ -168,6 +168,11 @@ def test_the_first_line_shows_what_was_seen_and_no_more():
     first = "6.10.0 → 6.10.5, one election, write downtime 1.1 s, nothing lost"
     assert headline(rolled) == first
     assert render(rolled, "md").startswith("# 6.10.0 → 6.10.5, one election, ")
+    for paused_s, longest in ((2.5, "2.5 s (OneGate)"), (0.9, "1.1 s (API)")):
+        gate = GapRow("OneGate", "read", paused_s, T, T + paused_s, 90, 0)
+        with_gate = replace(rolled, services=(gate,))
+        assert f"write downtime 1.1 s, longest pause {longest}," in headline(with_gate)
+        assert "| OneGate | read |" in render(with_gate, "md")
     cut = replace(rolled, steps=(step("cut-over"),), gaps=(replace(writes, requests=0),))
     assert headline(cut) == "6.10.0 → 6.10.5"
     assert headline(replace(cut, steps=(step("recover"),))) == "6.10.0 → 6.10.5"

@@ -20,9 +20,11 @@ from onebaton.model.zone import RaftState, Server, Zone
 from onebaton.rollout.events import Observed, StepBegun, StepEnded
 from onebaton.rollout.probing import ServerProbe
 from onebaton.rollout.steps.join import ResetElectionTimeout
+from onebaton.rollout.steps.step import Preparing
 from onebaton.views import GapRow, StepRow
 from onebaton.zone.gaps import Ledger, gap_of
 from onebaton.zone.probe import CHECK_PREFIX, PREFIX, VIP_TARGET, Probe
+from onebaton.zone.service_probe import ServiceProbe
 
 VIP = endpoint("10.0.0.100")
 N1, N2, N3 = (endpoint(f"10.0.0.{n}") for n in (11, 12, 13))
@@ -47,6 +49,9 @@ class Scene:
             timeout_s=2.0,
         )
         self._members = members
+
+    def watch(self) -> ServerProbe:
+        return ServerProbe(self.probe, ServiceProbe(lambda *_: False, self.clock, bool))
 
     @property
     def documents(self) -> dict[int, str]:
@@ -251,7 +256,7 @@ def test_it_follows_the_zone():
 def test_a_cut_over_leaves_the_virtual_ip_and_then_the_zone_that_came_of_it():
     """A removed target is no gap; the address that clients keep using is probed throughout."""
     with running(n1=N1, n2=N2) as scene:
-        watch = ServerProbe(scene.probe)
+        watch = scene.watch()
         scene.run(2)
         watch.on(StepBegun(CutOver("n3", "stand-by")))
         for at in (VIP, N1, N2):
@@ -268,7 +273,7 @@ def test_a_cut_over_leaves_the_virtual_ip_and_then_the_zone_that_came_of_it():
 
 def test_while_no_downtime_is_expected_one_request_in_five_is_sent_and_no_gap_is_seen():
     with running(n2=N2) as scene:
-        ServerProbe(scene.probe).on(StepBegun(ResetElectionTimeout("n2")))
+        scene.watch().on(StepBegun(ResetElectionTimeout("n2")))
         scene.run(10)
         reads = found(scene, VIP_TARGET, "read")
         assert 19 <= reads.requests <= 22
@@ -278,7 +283,7 @@ def test_while_no_downtime_is_expected_one_request_in_five_is_sent_and_no_gap_is
 
 def test_the_checks_before_and_after_a_cut_are_probed_at_the_low_rate():
     with running(at_full_rate=False) as scene:
-        watch, cut = ServerProbe(scene.probe), CutOver("n3", "stand-by")
+        watch, cut = scene.watch(), CutOver("n3", "stand-by")
         ended = StepEnded(StepRow(cut.id, str(cut), BEGIN + 10, 10.0, "done", ""))
         totals = []
         for until, event in ((10, Observed(world_of())), (20, StepBegun(cut)), (30, ended)):
@@ -288,10 +293,21 @@ def test_the_checks_before_and_after_a_cut_are_probed_at_the_low_rate():
         assert totals == pytest.approx([20, 120, 140], abs=3)
 
 
+def test_the_slow_work_before_a_cut_is_probed_at_the_low_rate():
+    with running(at_full_rate=False) as scene:
+        watch, totals = scene.watch(), []
+        watch.on(StepBegun(CutOver("n3", "stand-by")))
+        for until, is_over in ((10, False), (20, True)):
+            watch.on(Preparing(is_over))
+            scene.run(until)
+            totals.append(found(scene, VIP_TARGET, "write").requests)
+        assert totals == pytest.approx([20, 120], abs=3)
+
+
 @pytest.mark.parametrize("begin", [2.05, 2.25, 2.45])
 def test_an_unexpected_outage_is_probed_at_the_full_rate_and_not_understated(begin):
     with running() as scene:
-        ServerProbe(scene.probe).on(StepBegun(ResetElectionTimeout("n2")))
+        scene.watch().on(StepBegun(ResetElectionTimeout("n2")))
         scene.outage(VIP, begin, begin + 3, refuse)
         scene.run(8)
         reads = found(scene, VIP_TARGET, "read")
@@ -301,7 +317,7 @@ def test_an_unexpected_outage_is_probed_at_the_full_rate_and_not_understated(beg
 
 def test_who_was_never_asked_has_no_gap_and_who_never_answered_has():
     with running() as scene:
-        watch = ServerProbe(scene.probe)
+        watch = scene.watch()
         scene.run(1)
         watch.on(Observed(world_of(n1=N1)))
         watch.on(StepBegun(CutOver("n3", "stand-by")))

@@ -108,8 +108,14 @@ def parse_facts(output: str) -> FrontEndFacts:
         has_no_voting_peers=has_no_voting_peers,
         is_reconfigured=bool(values.get("next", "").split()),
         is_outdated="outdated" in values,
+        service_ports=_read_service_ports(values.get("services", "")),
         waiting=WaitingState(values["waiting"]) if values["waiting"] else None,
     )
+
+
+def _read_service_ports(text: str) -> tuple[tuple[str, int], ...]:
+    pairs = (entry.split() for entry in text.split(",") if entry)
+    return tuple((name, int(port)) for name, port in pairs)
 
 
 def _read_premigrated(values: Mapping[str, str]) -> PremigratedCopy | None:

@@ -8,6 +8,7 @@
 : "${questions:?}" "${sqlite_questions:?}" "${replica_database:?}" "${position:?}"
 source ../service/unit.sh
 source ../config/secret_digest.sh
+source ../leader_services/ports.sh
 source datastores.sh
 source ../database/sqlite.sh
 
@@ -29,6 +30,7 @@ for one in $vips; do
 done
 echo "vips=$held"
 echo "lacks_vips=$lacking"
+if [ -n "$held" ]; then echo "services=$(list_service_ports | paste -s -d ,)"; fi
 echo "package=$({ dpkg-query -W -f='${db:Status-Status} ${source:Upstream-Version}' opennebula ||
   rpm -q --qf 'installed %{VERSION}' opennebula; } 2>/dev/null || true)"
 echo "secrets=$(secret_digest)"
