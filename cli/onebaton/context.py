@@ -95,6 +95,7 @@ if TYPE_CHECKING:
     from onebaton.adoption.inventory import Inventory
     from onebaton.cloud.guard import Cloud
     from onebaton.hypervisors.ports import HostMachines, HostPool
+    from onebaton.node.config.overlay.in_effect import NodeOverlays
     from onebaton.operations.handover.courier import Courier, Run
     from onebaton.operations.handover.ports import Drivers
     from onebaton.operations.ports import Operations
@@ -534,6 +535,12 @@ class Context(contextlib.ExitStack):
 
     def observe_definition(self, host: SshTarget) -> Definition:
         return UnrecordedNodes(self.ssh, self.config, self.reporter, self.clock).observe(host)
+
+    @cached_property
+    def overlays(self) -> "NodeOverlays":
+        from onebaton.node.config.overlay.in_effect import NodeOverlays
+
+        return NodeOverlays(self.ssh, self.config, self.reporter, self.clock)
 
     def read_edited(self, host: SshTarget) -> Edited:
         return read_edits(self.ssh, host, [vip.address for vip in self.config.zone.vips])

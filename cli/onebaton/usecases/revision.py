@@ -2,7 +2,7 @@
 
 import contextlib
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 
 from onebaton.concurrency.parallel import on_each
@@ -12,8 +12,16 @@ from onebaton.definition.records import Definition, find_record
 from onebaton.errors import ConfigError
 from onebaton.model.image import Image
 from onebaton.model.node import Node, NodeState
-from onebaton.model.world import World
+from onebaton.model.world import Member, World
+from onebaton.node.config.overlay.fetch import ServerFiles
+from onebaton.node.config.overlay.in_effect import (
+    has_values,
+    list_changed_files,
+    record_as_applied,
+)
+from onebaton.node.config.overlay.model import Overlay
 from onebaton.node.config.overlay.secret_scanner import SecretScanner
+from onebaton.usecases.overlay import read_own_image
 from onebaton.util.lists import grouped
 
 
@@ -25,6 +33,41 @@ class Revisions:
 
     @cached_property
     def _present(self) -> Mapping[Node, Definition]:
+        """A node that has the repository's values already counts as created with them."""
+        overlay = self._wanted.overlay if self._up_to_date else {}
+        return {
+            node: replace(one, overlay=overlay) if node in self._up_to_date else one
+            for node, one in self._recorded.items()
+        }
+
+    @cached_property
+    def _up_to_date(self) -> Mapping[Node, ServerFiles]:
+        """The serving nodes whose overlay differs from the repository, but whose values do not."""
+        try:
+            wanted = self._wanted
+        except ConfigError:
+            return {}
+        differing = {}
+        for member in self.world.members:
+            known = self._recorded.get(member.node) if member.node and member.facts else None
+            if known and known.settings == wanted.settings and known.overlay != wanted.overlay:
+                differing[member.host] = member, known.overlay
+        answers = on_each([*differing], lambda host: self._read_if_equal(*differing[host]))
+        found = ((node, answers.get(node.host)) for node in self._recorded)
+        return {node: files for node, files in found if isinstance(files, ServerFiles)}
+
+    def _read_if_equal(self, member: Member, former: Overlay) -> ServerFiles | None:
+        context, wanted = self.context, self._wanted.overlay
+        if not (image := read_own_image(context, member)):
+            return None
+        server = ServerFiles(member.host.name, context.read_edited(member.host), image)
+        if not has_values(server, former, wanted):
+            return None
+        changed = list_changed_files(former, wanted)
+        return None if context.overlays.has_unread(member.host, changed) else server
+
+    @cached_property
+    def _recorded(self) -> Mapping[Node, Definition]:
         """Without the nodes that are kept for a rollback, and those of which nothing is known."""
         definitions, records = self.context.definitions, self.context.definitions.load()
         found = {node: definitions.read(find_record(records, node)) for node in self._nodes}
@@ -120,4 +163,7 @@ class Revisions:
         for node, present in () if self.is_committed else self._present.items():
             now = self._wanted if self._can_update and node in self._begun else present
             if definitions.read(find_record(records, node)) != now:
+                if server := self._up_to_date.get(node):
+                    applied = record_as_applied(server, now.overlay)
+                    self.context.overlays.write_record(node.host, applied)
                 definitions.record(node, now)
