@@ -23,6 +23,10 @@ from onebaton.ports import Reporter
 
 #: Enough for 2 GB at 10 Mbit/s.
 TRANSFER_TIMEOUT_S = 1800.0
+#: While an image is packed, the disk is flushed this often.
+FLUSH_S = 0.1
+#: /tmp may be in memory.
+_SCRATCH = "/var/tmp"  # noqa: S108 - only for files without a name
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,10 +67,15 @@ class HostImages:
         if not sent:
             return
         self.reporter.progress(f"packing {short_name(name)}")
-        # /tmp may be in memory. A file without a name is gone even if this run is killed.
-        with tempfile.TemporaryFile(dir="/var/tmp") as file:
+        # A file without a name is gone even if this run is killed.
+        with tempfile.TemporaryFile(dir=_SCRATCH) as file:
             archive = Path(f"/proc/{os.getpid()}/fd/{file.fileno()}")
-            self._save(digest.removeprefix("sha256:"), holder, archive)
+            save = partial(self._save, digest.removeprefix("sha256:"), holder, archive)
+            with in_background(save) as saving:
+                # This machine may be a host too; see load_image.sh.
+                while not has_ended(saving, timeout_s=FLUSH_S):
+                    process.run(["sync", "--file-system", _SCRATCH], timeout_s=600, check=False)
+            saving.result()
             deltas = on_all([*sent], partial(self._find_delta, archive))
             sizes = {host: delta.size for host, delta in deltas.items()}
             size = max(sizes.values())
