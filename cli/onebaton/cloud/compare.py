@@ -361,7 +361,7 @@ class SshCloud(Cloud):
 
     def _request_reports(self, ctx: StepContext, leader: SshTarget, hosts: Sequence[str]) -> None:
         if silent := [failure.id.partition(":")[2] for failure in self._unmonitored(leader, hosts)]:
-            ctx.reporter.progress("asking hosts without VMs for a monitoring report")
+            ctx.reporter.progress("asking the hosts for a monitoring report")
             self.probe.request_reports(leader, silent)
 
     def _unmonitored(self, leader: SshTarget, hosts: Sequence[str]) -> list[Finding]:

@@ -165,11 +165,11 @@ class Probe:
         return {name: " ".join(error.replace("\\n", " ").split())[:300] for name, _, error in rows}
 
     def request_reports(self, leader: SshTarget, names: Sequence[str]) -> None:
-        """Restart the monitoring agents of those of these hosts that have no VMs."""
+        """Make these hosts report now, where that is possible."""
         self._run(
             leader,
             shell.script("cloud/request_reports.sh", database=self.config.database.name),
-            "restarting the monitoring agents of empty hosts",
+            "asking the hosts for a monitoring report",
             stdin="".join(f"{name}\n" for name in names),
             timeout_s=TIMEOUT_S + (LOGIN_S + TIMEOUT_S) * ceil(len(names) / AT_ONCE),
         )
