@@ -65,7 +65,8 @@ def configure_file_zone(estate: FileEstate, *shared_datastores: int) -> None:
     for host in estate.hypervisors:
         estate.run_script(host, "install_gates.sh")
     for address in (front_ends := estate.running()):
-        estate.run_script(address, FITTING)
+        for script in estate.image_scripts[estate.image_scripts.index(FITTING) :]:
+            estate.run_script(address, script)
         estate.run_script(address, "fit_front_end_to_emulated_hosts.sh")
     if len(front_ends) == 1:
         configure_single(estate, front_ends[0])

@@ -1,6 +1,7 @@
 #!/bin/sh
 # Builds /srv/guest/kernel and /srv/guest/ramdisk: Debian's Linux, and a guest that configures its
-# network from its context, describes its hardware on port 7, and reports a rising number to OneGate.
+# network from its context, describes its hardware on port 7, and reports to OneGate every REPORT_S
+# seconds: a rising number, how many reports have failed, and READY after a connection to port 8.
 set -eu
 
 scratch=$(mktemp -d)
@@ -37,18 +38,25 @@ ifconfig eth0 "$ETH0_IP" netmask 255.255.255.0 up
 while true; do nc -l -p 7 </hardware; done &
 [ -e /mnt/token.txt ] || wait
 gate=${ONEGATE_ENDPOINT#http://}
+touch /failed /ready
+{ nc -l -p 8 </dev/null; echo READY=YES >/ready; } &
 count=0
-while sleep 5; do
+while sleep "${REPORT_S:-5}"; do
     count=$((count + 1))
-    body="HEARTBEAT=$count"
-    {
-        printf 'PUT /vm HTTP/1.0\r\nHost: %s\r\nContent-Length: %s\r\n' "$gate" "${#body}"
-        printf 'X-ONEGATE-TOKEN: %s\r\nX-ONEGATE-VMID: %s\r\n\r\n%s' "$(cat /mnt/token.txt)" "$VMID" "$body"
-        sleep 5
-    } | timeout 15 nc "${gate%:*}" "${gate#*:}" >/dev/null
+    { timeout 60 nc "${gate%:*}" "${gate#*:}" -e /report "$count" || echo "$count" >>/failed; } &
 done
 INIT
-chmod 0755 root/init
+cat >root/report <<'REPORT'
+#!/bin/busybox sh
+. /mnt/context.sh
+body=$(printf 'HEARTBEAT=%s\nFAILED=%s\n' "$1" "$(wc -l </failed)"; cat /ready)
+printf 'PUT /vm HTTP/1.0\r\nHost: gate\r\nContent-Length: %s\r\nX-ONEGATE-TOKEN: %s\r\nX-ONEGATE-VMID: %s\r\n\r\n%s' \
+    "${#body}" "$(cat /mnt/token.txt)" "$VMID" "$body"
+read -r _ status _
+cat >/dev/null
+[ "$status" = 200 ]
+REPORT
+chmod 0755 root/init root/report
 (cd root && find . | cpio --quiet --create --format newc | gzip >/srv/guest/ramdisk)
 cd /
 rm -r "$scratch"

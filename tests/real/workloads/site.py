@@ -25,7 +25,7 @@ NIC = [ NETWORK = private, MODEL = virtio ]
 FEATURES = [ VIRTIO_SCSI_QUEUES = 1 ]
 CONTEXT = [ NETWORK = YES, FILES = {CONTEXT_FILE} ]
 """
-_INSTALL_TOOLS = "apt-get update -q && apt-get install -q -y busybox-static cpio kmod </dev/null"
+INSTALL_TOOLS = "apt-get update -q && apt-get install -q -y busybox-static cpio kmod </dev/null"
 #: The hypervisor joins the guest's network.
 _ASK_GUEST = """ip address replace 192.0.2.254/24 dev private
     timeout 10 bash -c 'cat < /dev/tcp/{address}/7' || true"""
@@ -35,7 +35,7 @@ _SERVICES = ROOT / "tests/cases/services-broken-by-migrator/services.json"
 class GuestSite(FileSite):
     def add_guest(self) -> None:
         estate = self.estate
-        estate.sh(estate.hypervisor, _INSTALL_TOOLS)
+        estate.sh(estate.hypervisor, INSTALL_TOOLS)
         estate.run_script(estate.hypervisor, "build_guest.sh")
         estate.sh(estate.leader(), f"mkdir /srv/context; echo '{GREETING}' > {CONTEXT_FILE}")
         vm = self.call("vm.allocate", GUEST, True)
