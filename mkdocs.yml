@@ -53,6 +53,7 @@ nav:
       - Hypervisors: hypervisors.md
       - Stages: stages.md
       - Running operations: operations.md
+      - OneGate, OneFlow and hooks: services.md
       - Recovering operations: recovery.md
       - Disks, images and edits: local-files.md
       - Cloud checks: verify.md
