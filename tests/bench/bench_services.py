@@ -38,8 +38,9 @@ Results = dict[str, dict[str, Figures]]
 
 def list_steps(size: int, *, is_long: bool = False) -> list[str]:
     """Methods of ``Journey``."""
-    more = ["switch_over_often", "crash"] if is_long else []
-    on_nodes = ["switch_over", *more, "fetch", "roll"] if size > 1 else []
+    on_nodes = ["switch_over", "fetch", "roll"] if size > 1 else []
+    if on_nodes and is_long:
+        on_nodes += ["switch_over_often", "crash"]
     return ["adopt", "send_image", "cut_over", *on_nodes, "roll_back", "abort"]
 
 
