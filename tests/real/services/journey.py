@@ -137,8 +137,11 @@ class Journey:
     def roll_back(self) -> Figures:
         with self._measuring(GatedService.find(self._site)) as (figures, _):
             said = self.administrator.onebaton("rollback", "--yes", "--verbose").out
-        require_intact(self._site)
         return figures | _read_longest_pause(said)
+
+    def check_disks(self) -> Figures:
+        require_intact(FileSite(self.zone.estate))
+        return {}
 
     def abort(self) -> Figures:
         self.administrator.onebaton("abort", "--yes")
