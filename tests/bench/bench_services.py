@@ -41,7 +41,7 @@ def list_steps(size: int, *, is_long: bool = False) -> list[str]:
     on_nodes = ["switch_over", "fetch", "roll"] if size > 1 else []
     if on_nodes and is_long:
         on_nodes += ["switch_over_often", "crash"]
-    return ["adopt", "send_image", "cut_over", *on_nodes, "roll_back", "abort"]
+    return ["adopt", "send_image", "cut_over", *on_nodes, "roll_back", "check_disks", "abort"]
 
 
 def travel(journey: Journey, commit: str, steps: list[str], file: Path) -> Results:

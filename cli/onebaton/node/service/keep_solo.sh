@@ -37,6 +37,7 @@ is_suspended() {
 
 timer_s=$(read_number /etc/one/oned.conf MANAGER_TIMER MANAGER_TIMER 15)
 monitor_port=$(read_number /etc/one/monitord.conf NETWORK PORT 4124)
+[[ $(section /etc/one/oned.conf IM_MAD) == *onemonitord* ]] || give_up "it does not start onemonitord"
 cached=$(read_cached)
 unmask_unit --no-reload
 systemctl disable --quiet "$unit"
