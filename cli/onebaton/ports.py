@@ -296,6 +296,9 @@ class FrontEndService(Protocol):
         :param serving: the other generation's addresses, which its machine can still call.
         """
 
+    def start_held_solo(self, host: SshTarget) -> None:
+        """As :meth:`start_held` of a leader, for a server without Raft: it is suspended instead."""
+
     def wait_admissible(
         self, host: SshTarget, *, timeout_s: float, meanwhile: Callable[[], object] = lambda: None
     ) -> None:

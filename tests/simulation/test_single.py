@@ -143,7 +143,8 @@ def test_the_platform_routes_the_virtual_ip_first_and_again_in_a_rollback() -> N
     Tool(cluster, SOLO_TO_THREE.goal).roll()
     assert routes == [(SOLO, False, []), (SOLO, False, [SOLO])]
     Tool(cluster, SOLO_TO_THREE.goal).rollback()
-    assert routes[2:] == [(SOLO, True, [SOLO])]
+    # When the held server has been released, and again when all old servers are started.
+    assert routes[2:] == [(SOLO, True, [SOLO])] * 2
 
 
 def test_a_rollback_whose_route_failed_is_resumed() -> None:

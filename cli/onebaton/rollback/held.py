@@ -1,6 +1,7 @@
 """The old servers before a rollback's downtime: running, but unable to elect a leader.
 
 They are waiting servers (``node/service/keep_waiting.sh``), and keep their own ids and settings.
+A server without Raft is suspended instead (``node/service/keep_solo.sh``).
 """
 
 from collections.abc import Sequence
@@ -14,7 +15,8 @@ from onebaton.concurrency.waiting import Pending
 from onebaton.cutover.downtime import timed, wait_first_write
 from onebaton.cutover.new_leader import LEAD_S, POLL_S, stop_and_mask_all
 from onebaton.cutover.old_generation import OldGeneration
-from onebaton.errors import DeadlineError
+from onebaton.cutover.single import route_vips_back
+from onebaton.errors import DeadlineError, StepFailedError
 from onebaton.model.node import SshTarget
 from onebaton.model.zone import majority
 from onebaton.rollback.ports import Reversal
@@ -33,7 +35,9 @@ class HeldServers:
     def start(cls, old: OldGeneration, new: Sequence[SshTarget], reversal: Reversal) -> Self:
         """Raises an error unless a majority starts: the new generation still serves."""
         ctx, service = old.ctx, old.ctx.frontends.service
-        # A single server needs no vote, so no firewall could keep it from leading.
+        if old.leader.is_solo:
+            return cls._start_solo(old)
+        # The only server of a Raft zone needs no vote, so no firewall could keep it from leading.
         if len(old.hosts) == 1:
             return cls(old)
         if lacking := [
@@ -61,6 +65,28 @@ class HeldServers:
         stop_and_mask_all(ctx, [host for host in old.hosts if host not in ready])
         return cls(old, ready)
 
+    @classmethod
+    def _start_solo(cls, old: OldGeneration) -> Self:
+        """If it cannot be held, it starts in the downtime: the proofs have started it before."""
+        ctx, service = old.ctx, old.ctx.frontends.service
+        ctx.auto_restart.open_decision(old.source)
+        ctx.reporter.progress("starting the old server as a stand-by")
+        service.start_held_solo(old.source)
+        try:
+            service.wait_admissible(old.source, timeout_s=ctx.timeouts.start_s)
+        except (StepFailedError, DeadlineError) as error:
+            ctx.reporter.warn(
+                f"the old server starts in the downtime: {error.message}. For the reason, run "
+                f"there: journalctl -u 'onebaton-waiting-*'"
+            )
+            return cls(old)
+        return cls(old, (old.source,))
+
+    @property
+    def keeps_old_quotas(self) -> bool:
+        """Whether they miss a late change of the default quotas. A solo server restarts for it."""
+        return bool(self.hosts) and not self.old.leader.is_solo
+
     def admit_followers(self) -> None:
         """Only their leader would call them, and it cannot before its release."""
         admit = partial(self.old.ctx.frontends.service.admit, term=FIRST_TERM)
@@ -78,4 +104,5 @@ class HeldServers:
                 timeout_s=LEAD_S * ctx.deadline_factor,
                 interval_s=POLL_S,
             )
+            route_vips_back(ctx, self.old.servers)
             wait_first_write(ctx)

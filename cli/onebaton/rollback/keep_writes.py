@@ -88,7 +88,7 @@ class KeepWrites(Method):
             self._release(switch, limit_s)
             held.wait_until_serving()
             on_each(switch.new.hosts, ctx.auto_restart.cancel_auto_restart)
-            if held.hosts and conversion.has_new_settings():
+            if held.keeps_old_quotas and conversion.has_new_settings():
                 notes.append(_OLD_QUOTAS)
             yield notes
 

@@ -156,10 +156,17 @@ class SimulatedFrontEnds(FakeFrontEnds):
             if (oned := self._cluster.raft.oneds.get(host.name)) is not None:
                 self._cluster.keeper.hold(oned, max(1, oned.term), leads=leads)
 
+    def start_held_solo(self, host: SshTarget) -> None:
+        with self._cluster.change(f"start_held_solo {host.name}", after_s=0.3):
+            super().start_held_solo(host)
+            self._cluster.keeper.suspend(host.name)
+
     def wait_admissible(
         self, host: SshTarget, *, timeout_s: float, meanwhile: Callable[[], object] = lambda: None
     ) -> None:
         machine, looks = self._asked("wait_admissible", host), itertools.count(1)
+        if self._cluster.keeper.is_suspended(host.name):
+            return
 
         def has_started(_oned: Oned) -> bool:
             if machine.waiting is WaitingState.STARTING and next(looks) % 20 == 0:

@@ -1,4 +1,4 @@
-"""What ``node/service/keep_waiting.sh`` does on the machines of a simulated cluster."""
+"""What ``keep_waiting.sh`` and ``keep_solo.sh`` do on the machines of a simulated cluster."""
 
 from typing import TYPE_CHECKING
 
@@ -6,6 +6,7 @@ from tests.fakes.simulated.machines import can_win
 from tests.fakes.simulated.raft import Oned
 
 from onebaton.model.facts import WaitingState
+from onebaton.model.node import SshTarget
 from onebaton.model.zone import RaftState
 from onebaton.node.service.service import ADMIT_AFTER_S, HELD_S
 
@@ -22,6 +23,8 @@ class Keeper:
         self._leads: dict[str, bool | None] = {}
         self._ready_at: dict[str, float] = {}
         self._follows_since: dict[str, float] = {}
+        #: Since when each server without Raft is suspended. It has no oned that could answer.
+        self._suspended: dict[str, float] = {}
         #: From the leader's first call until the unit is enabled and the marks are gone.
         self.release_s = 0.0
 
@@ -35,7 +38,27 @@ class Keeper:
         self._held[oned.machine] = oned
         self._follows_since.pop(oned.machine, None)
 
+    def suspend(self, name: str) -> None:
+        self._suspended[name] = self._cluster.clock.now()
+
+    def is_suspended(self, name: str) -> bool:
+        return name in self._suspended and self._cluster.machines[name].waiting is not None
+
+    def _watch_suspended(self, name: str, now: float) -> None:
+        machine = self._cluster.machines[name]
+        if machine.waiting is not None and machine.given_up is False:
+            machine.waiting = None
+            self._cluster.frontends.start_now(SshTarget(name, ""))
+            if (oned := self._cluster.raft.oneds.get(name)) is not None:
+                oned.opens_at = min(oned.opens_at, now)
+        elif now >= self._suspended[name] + HELD_S:
+            self.end(name)
+        if machine.waiting is None:
+            del self._suspended[name]
+
     def tick(self, now: float) -> None:
+        for name in list(self._suspended):
+            self._watch_suspended(name, now)
         for name, oned in list(self._held.items()):
             if self._cluster.raft.oneds.get(name) is not oned:
                 del self._held[name]
@@ -51,7 +74,8 @@ class Keeper:
         """Stop and mask it, if it waits."""
         machine = self._cluster.machines[name]
         if machine.waiting is not None:
-            self._cluster.kill(name)
+            if name in self._cluster.raft.oneds:
+                self._cluster.kill(name)
             machine.waiting, machine.masked = None, True
 
     def _advance(self, oned: Oned, now: float) -> None:

@@ -562,6 +562,12 @@ class FakeFrontEnds:
         self._asked("start_held", host)
         FakeFrontEnds.start_waiting(self, host, Server(-1, host.name, ""), term=1)
 
+    def start_held_solo(self, host: SshTarget) -> None:
+        """It is suspended, so there is no oned that could answer."""
+        machine = self._asked("start_held_solo", host)
+        machine.masked = machine.enabled = False
+        machine.waiting = WaitingState.READY
+
     def prepare_services(self, host: SshTarget) -> None:
         """No service is simulated."""
 

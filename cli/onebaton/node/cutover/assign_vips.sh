@@ -53,6 +53,8 @@ After=$unit
 [Service]
 Type=oneshot
 ExecStartPre=$(command -v systemctl) is-active --quiet $unit
+# A hook manager that waits for oned asks twice a second. Clients come after it has subscribed.
+ExecStartPre=$(command -v sleep) 0.6
 $commands
 UNIT
 mkdir -p "$own.d"

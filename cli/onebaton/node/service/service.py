@@ -88,6 +88,16 @@ class OnedService(LeaderServices):
     def start_held(self, host: SshTarget, *, leads: bool, serving: Sequence[str]) -> None:
         self._start_keeper(host, 1, (), "leader" if leads else "follower", serving)
 
+    def start_held_solo(self, host: SshTarget) -> None:
+        factor = self.config.deadline_factor
+        keeper = self._script(
+            "node/service/keep_solo.sh",
+            start_s=round(self.config.timeouts.start_s),
+            held_s=round(HELD_S * factor),
+        )
+        script = self._script("node/service/start_solo.sh", keeper=keeper)
+        self._run_slow(host, script, "starting oned as a held server")
+
     def _start_keeper(
         self,
         host: SshTarget,
