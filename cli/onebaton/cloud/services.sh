@@ -1,13 +1,14 @@
 # shellcheck shell=bash
 # Print the listening ports, OpenNebula's units, and the leader's services that run or should.
 source ../node/inspection/listening.sh
+source ../node/leader_services/ports.sh
 
 listening | sed 's/^/port\t/'
 find /lib/systemd/system/ /etc/systemd/system -maxdepth 1 -name 'opennebula*.service' -printf 'unit\t%f\n'
 # By default they listen only on the loopback. One that crashes at its start is active most of the time.
 for name in flow gate form ks; do
   unit=opennebula-$name.service
-  port=$(awk '$1 == ":port:" { gsub(/[^0-9]/, "", $2); print $2; exit }' /etc/one/one$name-server.conf 2>/dev/null) || true
+  port=$(find_service_port one$name)
   if systemctl is-active --quiet $unit && [[ -z $port || -n $(ss -Hltn "sport = :$port") ]]; then
     printf 'running\t%s\n' $unit
   elif systemctl is-enabled --quiet $unit 2>/dev/null ||

@@ -2,6 +2,7 @@
 # Log in to FireEdge at the virtual IP, with the JSON on standard input. Prints ok, fail or absent,
 # and a reason. Only the answer's status is read: its body has a session.
 : "${vip:?}"
+source ../node/leader_services/ports.sh
 
 conf=/etc/one/fireedge-server.conf
 setting() { tr -d "\r'\"" < $conf | awk -v name="$1:" '/^[a-z]/ && $1 == name { print $2; exit }'; }
@@ -9,7 +10,7 @@ if ! systemctl is-enabled --quiet opennebula-fireedge.service 2>/dev/null; then
   echo "absent opennebula-fireedge.service is not enabled"
   exit
 fi
-method=$(setting auth) port=$(setting port) host=$(setting host)
+method=$(setting auth) port=$(find_service_port fireedge) host=$(setting host)
 if [ "${method:-opennebula}" != opennebula ]; then
   echo "absent it takes no passwords (auth: $method)"
   exit

@@ -34,6 +34,8 @@ class Ledger:
     #: As ``_last_answer``, or the time of a later request that was skipped.
     _last_good: float = field(init=False)
     _longest: list[tuple[float, float]] = field(init=False, default_factory=list)
+    #: Requests that were skipped since the last one that was sent.
+    _skipped: int = field(init=False, default=0)
 
     def __post_init__(self) -> None:
         self._last_good = self._last_answer = self.begin
@@ -56,6 +58,15 @@ class Ledger:
     def widen(self, begin: float) -> None:
         """The ongoing gap began at this time at the latest."""
         self._last_good = self._last_answer = min(self._last_answer, max(begin, self.begin))
+
+    def take_turn(self, at: float, one_of: int) -> bool:
+        """Whether to send the request that is due: one of so many while the target answers."""
+        if self.is_answering and self._skipped < one_of - 1:
+            self._skipped += 1
+            self.skip(at)
+            return False
+        self._skipped = 0
+        return True
 
     def skip(self, at: float) -> None:
         """A request was not sent: the probe's own pause is no gap, unless the probe was stalled."""

@@ -72,8 +72,6 @@ class _Lane:
     due: float
     document: int | None = None
     written: int = 0
-    #: Requests that were skipped since the last one that was sent.
-    skipped: int = 0
     sent: float = -math.inf
     #: While a request is unanswered: since when the target may have dropped connections.
     silent_since: float = math.inf
@@ -221,13 +219,8 @@ class Probe:
 
     def _take_turn(self, lane: _Lane) -> bool:
         with self._lock:
-            is_calm = not self.expects_downtime and lane.ledger.is_answering
-            if is_calm and lane.skipped < IDLE_FACTOR - 1:
-                lane.skipped += 1
-                lane.ledger.skip(self.clock.monotonic())
-                return False
-            lane.skipped = 0
-            return True
+            one_of = 1 if self.expects_downtime else IDLE_FACTOR
+            return lane.ledger.take_turn(self.clock.monotonic(), one_of)
 
     def _ask(self, lane: _Lane) -> None:
         previous, lane.sent = lane.sent, self.clock.monotonic()

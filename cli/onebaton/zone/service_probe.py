@@ -70,14 +70,12 @@ class ServiceProbe:
         if client.is_ended:
             return
         ledger = client.ledger = Ledger(self.clock.monotonic(), worth_s=LISTED_S)
-        skipped = 0
         while not client.is_ended:
             self.clock.sleep(PERIOD_S)
-            if ledger.is_answering and not self.expects_downtime() and skipped < IDLE_FACTOR - 1:
-                skipped += 1
-                with self._lock:
-                    ledger.skip(self.clock.monotonic())
-                continue
-            skipped, is_good = 0, self.is_served(*service)
+            one_of = 1 if self.expects_downtime() else IDLE_FACTOR
+            with self._lock:
+                if not ledger.take_turn(self.clock.monotonic(), one_of):
+                    continue
+            is_good = self.is_served(*service)
             with self._lock:
                 ledger.take(self.clock.monotonic(), is_good=is_good)

@@ -20,8 +20,8 @@ class LeaderServices(NodeAdapter):
         limit_s = round(STAND_BY_S * factor + self.config.rollout.max_outage_s)
         script = shell.script(
             "node/leader_services/prepare.sh",
-            stand_by=self._script(
-                "node/leader_services/stand_by.sh", address=host.address, limit_s=limit_s
+            keep_ready=self._script(
+                "node/leader_services/keep_ready.sh", address=host.address, limit_s=limit_s
             ),
             clean_up=self._script("node/leader_services/clean_up.sh"),
             await_lead=shell.text_of("node/leader_services/await_lead.rb"),

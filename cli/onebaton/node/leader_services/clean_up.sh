@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Undo stand_by.sh, however it has ended. The services keep running only on a leader.
+# Undo keep_ready.sh, however it has ended. The services keep running only on a leader.
 : "${vips:?}"
 source standby.sh
 

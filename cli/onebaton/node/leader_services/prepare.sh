@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# Start stand_by.sh, and wait until the services are ready. Prints those that are not.
-: "${stand_by:?}" "${clean_up:?}" "${await_lead:?}" "${wait_s:?}"
+# Start keep_ready.sh, and wait until the services are ready. Prints those that are not.
+: "${keep_ready:?}" "${clean_up:?}" "${await_lead:?}" "${wait_s:?}"
 source standby.sh
 
 units=$(list_leader_units)
@@ -16,7 +16,7 @@ list_unready() {
   if [[ $units == *-hem.service* ]] && oned_runs && [ -z "$(ss -Htn state established "dport = :$events_port")" ]; then
     echo opennebula-hem.service
   fi
-  web_port=$(list_service_ports | sed -n 's/^fireedge //p')
+  web_port=$(find_service_port fireedge)
   if [ -n "$web_port" ] && systemctl is-active --quiet opennebula-fireedge.service &&
     [ -z "$(ss -Hltn "sport = :$web_port")" ]
   then
@@ -32,12 +32,12 @@ systemctl stop onebaton-services.service 2>/dev/null || true
 install -d -m 0755 $standby
 install -d -m 1777 $standby/loaded
 install -m 0644 /dev/stdin $standby/await_lead.rb <<< "$await_lead"
-echo "$stand_by" > $standby/stand_by.sh
+echo "$keep_ready" > $standby/keep_ready.sh
 echo "$clean_up" > $standby/clean_up.sh
 systemd-run --quiet --collect --unit onebaton-services --description "Keep the leader's services ready" \
   -p RuntimeDirectory=onebaton-services -p "ExecStopPost=/bin/bash --norc $standby/clean_up.sh" \
   -E PATH="$PATH" -E LC_ALL=C -E DEADLINE_FACTOR="${DEADLINE_FACTOR:-1}" \
-  bash --norc -euo pipefail $standby/stand_by.sh
+  bash --norc -euo pipefail $standby/keep_ready.sh
 start_web_services
 
 until [ -e $standby/started ] && [ -z "$(list_unready)" ]; do

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# What prepare.sh, stand_by.sh and clean_up.sh have in common.
+# What prepare.sh, keep_ready.sh and clean_up.sh have in common.
 #
 # The directory exists while the services stand by. Its files: those scripts, await_lead.rb, loaded/NAME
 # (a service has loaded its code), started (all were started), and leads (they may continue).

@@ -36,7 +36,8 @@ SIGKILL_RESERVE_S = 30.0
 DRAIN_S = 0.2
 #: Seconds in which a leader's OneGate and OneFlow answer requests in progress.
 SERVICES_DRAIN_S = 3
-#: Followers wait this long, beyond the drains, for their leader's stop.
+#: Followers wait this long, beyond the drains, for their leader's stop. Should they elect another
+#: leader meanwhile, its higher term makes the cut roll back (``OldGeneration._last_index``).
 LEADER_STOP_S = 3.0
 
 
