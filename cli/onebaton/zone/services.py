@@ -14,14 +14,18 @@ class _Request(NamedTuple):
     service: str
     path: str
     logs_in: bool = False
+    headers: tuple[tuple[str, str], ...] = ()
 
 
 #: By the names in ``FrontEndFacts.service_ports``. OneFlow checks the login with ``oned``, and then
 #: finds no such path. A request for an object would have ``oned`` run its login driver each time
-#: (docs/opennebula.md, "The leader's services"). Only a VM can log in to OneGate.
+#: (docs/opennebula.md, "The leader's services"). OneGate logs in to ``oned`` and asks for the VM,
+#: before it refuses the request.
 _REQUESTS = {
     "oneflow": _Request("OneFlow", "/onebaton-probe", logs_in=True),
-    "onegate": _Request("OneGate", "/vm"),
+    "onegate": _Request(
+        "OneGate", "/vm", headers=(("X-ONEGATE-TOKEN", "onebaton-probe"), ("X-ONEGATE-VMID", "-1"))
+    ),
     "oneform": _Request("OneForm", "/"),
     "oneks": _Request("OneKS", "/"),
     "fireedge": _Request("FireEdge", "/fireedge/sunstone"),
@@ -43,7 +47,8 @@ class ServiceClient:
 
     def is_served(self, name: str, port: int) -> bool:
         """Whether the service answers without an error of its own, and accepts the login."""
-        request, headers = _REQUESTS[name], {}
+        request = _REQUESTS[name]
+        headers = dict(request.headers)
         if request.logs_in:
             login = base64.b64encode(self.session().reveal().encode()).decode()
             headers["Authorization"] = f"Basic {login}"

@@ -10,6 +10,12 @@ source standby.sh
 source ../database/sqlite.sh
 
 read_hooks() { sql "$database" -e 'SELECT body FROM hook_pool ORDER BY oid' 2>/dev/null | md5sum || true; }
+# Print the ten users with the most running guests that can call OneGate.
+list_owners() {
+  sql "$database" -e "SELECT u.name FROM vm_pool v JOIN user_pool u ON u.oid = v.uid
+    WHERE v.state = 3 AND v.body LIKE '%<ONEGATE_ENDPOINT>%'
+    GROUP BY u.name ORDER BY COUNT(*) DESC LIMIT 10" 2>/dev/null || true
+}
 
 trap '' PIPE
 watch_addresses
@@ -27,6 +33,7 @@ for name in $early; do
 done
 [[ $units != *-hem.service* ]] || early+=' opennebula-hem.service'
 systemctl daemon-reload
+list_owners | install -m 0644 /dev/stdin $standby/owners
 hooks=$(read_hooks)
 read_status
 role_at_start=$role

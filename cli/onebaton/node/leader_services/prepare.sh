@@ -9,9 +9,8 @@ units=$(list_leader_units)
 # Print the units that have yet to load, to subscribe to oned's events, or to listen.
 list_unready() {
   local name web_port
-  for name in $loadable; do
-    name=${name%.service}
-    [ -e "$standby/loaded/one${name#*-}" ] || echo "$name.service"
+  for name in $services; do
+    [ -e "$standby/ready/$name" ] || echo "opennebula-${name#one}.service"
   done
   if [[ $units == *-hem.service* ]] && oned_runs && [ -z "$(ss -Htn state established "dport = :$events_port")" ]; then
     echo opennebula-hem.service
@@ -24,13 +23,14 @@ list_unready() {
   fi
 }
 
-loadable=$(list_loadable "$units")
+services=$(list_loadable "$units" | sed -E 's/opennebula-(.*)\.service/one\1/')
 events_port=$(sed -n -E 's/^:subscriber_endpoint:.*:([0-9]+).*/\1/p' /etc/one/onehem-server.conf 2>/dev/null) || true
 events_port=${events_port:-2101}
 
 systemctl stop onebaton-services.service 2>/dev/null || true
 install -d -m 0755 $standby
-install -d -m 1777 $standby/loaded
+install -d -m 1777 $standby/loaded $standby/ready
+install -m 0644 /dev/stdin $standby/services <<< "$services"
 install -m 0644 /dev/stdin $standby/await_lead.rb <<< "$await_lead"
 echo "$keep_ready" > $standby/keep_ready.sh
 echo "$clean_up" > $standby/clean_up.sh
