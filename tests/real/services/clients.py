@@ -10,10 +10,10 @@ from typing import NamedTuple
 from tests.real.cloud import PORTS
 from tests.real.estate import Estate
 
-PERIOD_S, TIMEOUT_S = 0.25, 60.0
-#: The path that is asked for, and the status of a good answer. Only a VM has a token for OneGate.
+PERIOD_S, TIMEOUT_S = 0.4, 60.0
+#: The path that is asked for, and the status of a good answer. OneGate is asked as the guest.
 #: OneFlow checks the login with oned. To read an object, it would start a login driver each time.
-REQUESTS = {"OneGate": ("/vm", 401), "OneFlow": ("/no-such-path", 404)}
+REQUESTS = {"OneGate": ("/vm", 200), "OneFlow": ("/no-such-path", 404)}
 
 
 class Pause(NamedTuple):
@@ -26,12 +26,11 @@ class Pause(NamedTuple):
 class Client:
     """It begins with a good answer, and ends with one."""
 
-    def __init__(self, estate: Estate, name: str) -> None:
+    def __init__(self, estate: Estate, name: str, guest_login: dict[str, str]) -> None:
         self._address, self._port = estate.vips[0], PORTS[name]
         self._path, self._status = REQUESTS[name]
-        self._headers = {
-            "Authorization": f"Basic {base64.b64encode(estate.session.encode()).decode()}"
-        }
+        user_login = f"Basic {base64.b64encode(estate.session.encode()).decode()}"
+        self._headers = guest_login if name == "OneGate" else {"Authorization": user_login}
         self._answers: list[float] = []
         self._failures: list[str] = []
         self._stop = threading.Event()

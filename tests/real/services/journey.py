@@ -144,6 +144,7 @@ class Journey:
         return {}
 
     def abort(self) -> Figures:
+        GatedService.delete_all(self._site)
         self.administrator.onebaton("abort", "--yes")
         return {}
 
@@ -169,7 +170,8 @@ class Journey:
         site, zone, figures = FileSite(self.zone.estate), self.zone, {}
         runs, failed_reports = hooks.read_runs(site), service.read_report("FAILED")
         with contextlib.ExitStack() as stack:
-            clients = {n: stack.enter_context(Client(zone.estate, n)) for n in REQUESTS}
+            login = service.read_guest_login()
+            clients = {n: stack.enter_context(Client(zone.estate, n, login)) for n in REQUESTS}
             changes = stack.enter_context(hooks.changing_states(site))
             with zone.under_writes("leader change", vip_hz=writes_hz):
                 yield figures, changes

@@ -3,6 +3,7 @@
 import json
 import socket
 from dataclasses import dataclass
+from xml.etree.ElementTree import fromstring
 
 import requests
 from tests.e2e.running import wait_until
@@ -56,11 +57,18 @@ def build_service_site(estate: ServiceEstate, packages: Packages, size: int) -> 
     site.wait_for_flow()
     _ask_flow(site, "POST", "/service_template", template | {"roles": [role]}, estate.session)
     _share_with_owner(site)
-    # The second hypervisor runs a VM too.
-    vm = site.call("vm.allocate", f"NAME = idle\n{MACHINE}", True)
-    site.call("vm.deploy", vm, 1, False, SSH_SYSTEM, "")
-    wait_until("a VM", lambda: operations.state_of(site.read("vm", vm)) == operations.RUNNING)
+    run_idle_vms(site)
     register_hooks(site)
+
+
+def run_idle_vms(site: FileSite) -> None:
+    """One on each hypervisor."""
+    for host in range(len(site.estate.hypervisors)):
+        vm = site.call("vm.allocate", f"NAME = idle-{host}\n{MACHINE}", True)
+        site.call("vm.deploy", vm, host, False, SSH_SYSTEM, "")
+        wait_until(
+            "a VM", lambda vm=vm: operations.state_of(site.read("vm", vm)) == operations.RUNNING
+        )
 
 
 def _send_guests_to_virtual_ip(estate: ServiceEstate) -> None:
@@ -99,13 +107,17 @@ class GatedService:
     def find(cls, site: PatientSite) -> "GatedService":
         return cls(site, site.find("document", "gated", SERVICE_TYPE))
 
+    @staticmethod
+    def delete_all(site: PatientSite) -> None:
+        site.wait_for_flow()
+        for service in site.list("document", SERVICE_TYPE):
+            path = f"/service/{service.findtext('ID')}/action"
+            _ask_flow(site, "POST", path, _act("recover", delete=True), site.estate.session)
+
     @classmethod
     def deploy(cls, site: PatientSite) -> "GatedService":
         """In place of an earlier one. Returns when the guest reports."""
-        site.wait_for_flow()
-        for earlier in site.list("document", SERVICE_TYPE):
-            path = f"/service/{earlier.findtext('ID')}/action"
-            _ask_flow(site, "POST", path, _act("recover", delete=True), site.estate.session)
+        cls.delete_all(site)
         path = f"/service_template/{site.find('document', 'gated', SERVICE_TYPE + 1)}/action"
         created = json.loads(_ask_flow(site, "POST", path, _act("instantiate")))
         service = cls(site, int(created["DOCUMENT"]["ID"]))
@@ -120,6 +132,16 @@ class GatedService:
     def _find_guest(self):
         nodes = self.site.read_service(self.number)["roles"][0].get("nodes")
         return [self.site.read("vm", int(node["deploy_id"])) for node in nodes or ()]
+
+    def read_guest_login(self) -> dict[str, str]:
+        """The headers with which the guest logs in to OneGate."""
+        vm, estate = self._find_guest()[0], self.site.estate
+        owner = fromstring(self.site.call("user.info", int(vm.findtext("UID")), True))
+        key = owner.findtext("TEMPLATE/TOKEN_PASSWORD")[:32].encode().hex()
+        encrypt = f"openssl enc -aes-256-cbc -K {key} -iv {'0' * 32} -base64 -A"
+        text = f"{vm.findtext('ID')}:{vm.findtext('STIME')}"
+        token = estate.sh(estate.leader(), f"printf {text} | {encrypt}")
+        return {"X-ONEGATE-TOKEN": token, "X-ONEGATE-VMID": vm.findtext("ID")}
 
     def read_report(self, name: str) -> int:
         return int(self._find_guest()[0].findtext(f"USER_TEMPLATE/{name}") or 0)
