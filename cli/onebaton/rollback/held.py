@@ -100,7 +100,7 @@ class HeldServers:
         with suppress(DeadlineError), timed(ctx, "rolling back", "old leader serves"):
             ctx.wait_for(
                 f"{leader.name} to lead",
-                lambda: leads(ctx, leader) or Pending("it is a candidate in an election"),
+                lambda: leads(ctx, leader) or Pending("it does not lead yet"),
                 timeout_s=LEAD_S * ctx.deadline_factor,
                 interval_s=POLL_S,
             )

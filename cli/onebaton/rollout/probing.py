@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from onebaton.model.world import Health, World
-from onebaton.rollout.events import Event, Observed, StepBegun, StepEnded
+from onebaton.rollout.events import Event, Listener, Observed, StepBegun, StepEnded
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.retire import Fence, Park, Retire, Swap
 from onebaton.rollout.steps.step import Preparing
@@ -48,15 +48,17 @@ class ServerProbe:
                 # All servers are stopped; only the virtual IP is probed on.
                 self._probe.follow({})
 
+    def watch_vip_only(self) -> Listener:
+        """A listener in place of this one, for a run that stops or starts every server."""
+        return _VipOnly(self._probe, self._services)
+
     def _follow(self, world: World) -> None:
         """Probe all members, even those that are down, except one that is being swapped."""
         if self._lacked_vip:
             # The time before a front-end without Raft gets the address is no downtime.
             self._probe.reset(VIP_TARGET)
         self._lacked_vip = world.is_solo_without_vip and not world.cutting
-        leader = world.leader
-        if leader is not None and leader.facts is not None and leader.facts.holds_vip:
-            self._services.follow(leader.facts.service_ports)
+        _follow_services(self._services, world)
         healthy = {m.server.name for m in world.members if m.health is Health.HEALTHY}
         self._swapped -= healthy
         servers = (m.server for m in world.members if m.server.name not in self._swapped)
@@ -69,3 +71,26 @@ class ServerProbe:
         # A server that the first step stopped may have got no request: that is no gap.
         rows = self._probe.stop().gaps
         return [row for row in rows if row.requests or row.longest_s >= UNANSWERED_S]
+
+
+@dataclass(frozen=True, slots=True)
+class _VipOnly:
+    """Probes at a low rate until the next leader is prepared, because that can take minutes."""
+
+    probe: Probe
+    services: ServiceProbe
+
+    def on(self, event: Event) -> None:
+        match event:
+            case StepEnded():
+                self.probe.expects_downtime = False
+            case Preparing(is_over):
+                self.probe.expects_downtime = is_over
+            case Observed(world, is_in_step=False):
+                _follow_services(self.services, world)
+
+
+def _follow_services(services: ServiceProbe, world: World) -> None:
+    leader = world.leader
+    if leader is not None and leader.facts is not None and leader.facts.holds_vip:
+        services.follow(leader.facts.service_ports)

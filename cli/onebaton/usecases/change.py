@@ -161,7 +161,7 @@ class Change:
         with probing as probe:
             if probe is not None:
                 self._probes.append(probe)
-                listeners = (probe, *listeners) if probed == "servers" else listeners
+                listeners = (probe if probed == "servers" else probe.watch_vip_only(), *listeners)
             forecast = Forecast(context.reporter, self.durations, self.numbers)
             listeners = (self.recorder, forecast, self.state_copy, *listeners, self)
             events = EventStream(listeners, self._journal, context.reporter)

@@ -219,7 +219,8 @@ class Tool:
             if isinstance(event, StepBegun):
                 self.before(event.step)
 
-        yield SimpleNamespace(on=on, service_gaps=tuple, gaps=tuple)
+        deaf = SimpleNamespace(on=lambda _event: None)
+        yield SimpleNamespace(on=on, watch_vip_only=lambda: deaf, service_gaps=tuple, gaps=tuple)
 
 
 def running_zone(
