@@ -5,6 +5,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from types import SimpleNamespace
 
 import pytest
 from tests.fakes.shared_clock import SharedClock
@@ -485,3 +486,18 @@ def test_the_time_in_which_the_probe_was_stalled_is_downtime():
     ledger.skip(4.0)
     ledger.take(4.25, is_good=True)
     assert gap_of("VIP", "write", [ledger], 4.25, 0.0).longest_s == 4.25
+
+
+def test_a_rollback_probes_the_leaders_services_and_no_server():
+    with running(at_full_rate=False) as scene:
+        followed, facts = [], SimpleNamespace(holds_vip=True, service_ports=(("onegate", 5030),))
+        watch = ServerProbe(scene.probe, SimpleNamespace(follow=followed.append)).watch_vip_only()
+        watch.on(Observed(SimpleNamespace(leader=SimpleNamespace(facts=facts))))
+        totals = []
+        for until, event in ((10, StepBegun(CutOver("n3", "stand-by"))), (20, Preparing(True))):
+            watch.on(event)
+            scene.run(until)
+            totals.append(found(scene, VIP_TARGET, "write").requests)
+        assert {row.target for row in scene.probe.gaps()} == {VIP_TARGET}
+    assert followed == [(("onegate", 5030),)]
+    assert totals == pytest.approx([20, 120], abs=3)
