@@ -61,6 +61,16 @@ class Repository:
         finally:
             path.unlink() if before is None else path.write_text(before)
 
+    @contextlib.contextmanager
+    def changing_setting(self) -> Iterator[None]:
+        """The block has to roll a new value of a setting of oned.conf out."""
+        name, file = "SESSION_EXPIRATION_TIME", self.locate(ONED)
+        value = str(int(self.read_setting(name) or 0) + 1)
+        others = re.sub(f"{name}.*\n", "", file.read_text())
+        file.write_text(f"{others}{name} = {value}\n")
+        yield
+        assert self.read_setting(name) == value
+
     def sh(self, script: str, *, status: int = 0) -> str:
         """In the repository's directory."""
         done = subprocess.run(

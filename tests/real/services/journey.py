@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from tests.e2e.running import wait_until
 from tests.real.administrator import COMMAND_TIMEOUT_S, Administrator
-from tests.real.day_two.repository import ONED, Repository
+from tests.real.day_two.repository import Repository
 from tests.real.estate import HAND_BUILT
 from tests.real.in_use.site import SERVICE_RUNNING
 from tests.real.on_files.checker import require_intact
@@ -81,14 +81,10 @@ class Journey:
     def roll(self) -> Figures:
         """One setting changes."""
         repository = Repository(self.administrator, FileSite(self.zone.estate), self.zone)
-        value = str(int(repository.read_setting("SESSION_EXPIRATION_TIME") or 0) + 1)
-        others = re.sub("SESSION_EXPIRATION_TIME.*\n", "", repository.locate(ONED).read_text())
-        repository.locate(ONED).write_text(f"{others}SESSION_EXPIRATION_TIME = {value}\n")
-        figures = self._deploy_through(
-            lambda: self.administrator.onebaton("rollout", "--verbose").out
-        )
-        assert repository.read_setting("SESSION_EXPIRATION_TIME") == value
-        return figures
+        with repository.changing_setting():
+            return self._deploy_through(
+                lambda: self.administrator.onebaton("rollout", "--verbose").out
+            )
 
     def switch_over(self) -> Figures:
         """While users work, and with an undeployment that is handed over."""
