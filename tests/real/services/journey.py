@@ -11,6 +11,7 @@ from tests.e2e.running import wait_until
 from tests.real.administrator import COMMAND_TIMEOUT_S, Administrator
 from tests.real.day_two.repository import Repository
 from tests.real.estate import HAND_BUILT
+from tests.real.failover import crash_leader
 from tests.real.in_use.site import SERVICE_RUNNING
 from tests.real.on_files.checker import require_intact
 from tests.real.on_files.patient import PatientSite
@@ -121,12 +122,7 @@ class Journey:
         """The leader's oned is killed. Requests may fail, so only the pauses count."""
         estate = self.zone.estate
         with self._measuring(GatedService.find(self._site)) as (figures, _):
-            former = estate.leader()
-            estate.sh(former, "systemctl mask --quiet opennebula; pkill -KILL -x oned")
-            estate.sh(former, f"ip address del {estate.vips[0]}/24 dev eth0 || true")
-            estate.sh(former, "systemctl stop opennebula-{flow,gate,hem}")
-            wait_until("a new leader", lambda: estate.leader() not in (None, former), interval_s=1)
-            estate.sh(former, "systemctl unmask --quiet opennebula; systemctl start opennebula")
+            crash_leader(estate)
         self.administrator.onebaton("recover")
         return {f"{name} after a crash": figures[name] for name in ("API", *REQUESTS)}
 

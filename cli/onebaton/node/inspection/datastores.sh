@@ -64,8 +64,10 @@ is_own_disk() {
   while [ ! -d "$path/" ]; do path=${path%/*}; done
   read -r kind target root < <(findmnt -r -n -o FSTYPE,TARGET,FSROOT -T "${path:-/}" | tail -n 1) || return
   [[ " ${own_kinds[*]} " == *" $kind "* ]] || return 1
-  [[ $target == / || $root == / || $root == */onebaton-files-*/_data ]] || ! systemd-detect-virt --container --quiet
+  [[ $target == / || $root == / || $root == */onebaton-files-*/_data ]] || ! is_container
 }
+# Each observation asks this for each datastore, and the file is quicker than the program.
+is_container() { [ -e /run/systemd/container ] || systemd-detect-virt --container --quiet; }
 
 # Whether the files of a directory have to follow the leader.
 is_local_directory() { [[ $staying != *$'\n'$1$'\n'* ]] && is_own_disk "$1"; }
