@@ -28,10 +28,8 @@ class ServerProbe:
     def on(self, event: Event) -> None:
         """Choose the probe's rate, and stop probing a server that a step stops on purpose."""
         if isinstance(event, StepBegun):
-            step = event.step
-            self._probe.expects_downtime = (
-                isinstance(step, HandOver) or step.restarts_zone or step.is_urgent
-            )
+            # A hand-over first needs followers that keep up. It says when it is prepared.
+            self._probe.expects_downtime = event.step.restarts_zone or event.step.is_urgent
         match event:
             case StepEnded():
                 self._probe.expects_downtime = False

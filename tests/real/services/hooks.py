@@ -20,7 +20,7 @@ echo "$1 ${{BASH_REMATCH[1]}}" >> {SHARED}/hooks/runs
 """
 PENDING, HOLD = "1", "2"
 STATES = {"PENDING": PENDING, "HOLD": HOLD, "UNDEPLOYED": "9"}
-PERIOD_S = 0.5
+PERIOD_S = 0.9
 #: The runs of a VM's hooks, or its changes of state: by the state's name, and the VM's id.
 Counts = Counter[tuple[str, int]]
 

@@ -25,7 +25,8 @@ from tests.real.services.site import GatedService
 from tests.real.writers import Writers
 from tests.real.zone import Zone
 
-WRITES_HZ = 4.0
+#: With more, followers on two shared processors fall too far behind for a hand-over.
+WRITES_HZ = 2.5
 MORE_SWITCHOVERS = 9
 #: Seconds and counts by name. Those that begin with "failed" have to be 0.
 Figures = dict[str, float]

@@ -20,6 +20,7 @@ from onebaton.model.world import Health, Member, World
 from onebaton.model.zone import RaftState, Server, Zone
 from onebaton.rollout.events import Observed, StepBegun, StepEnded
 from onebaton.rollout.probing import ServerProbe
+from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.join import ResetElectionTimeout
 from onebaton.rollout.steps.step import Preparing
 from onebaton.views import GapRow, StepRow
@@ -501,3 +502,14 @@ def test_a_rollback_probes_the_leaders_services_and_no_server():
         assert {row.target for row in scene.probe.gaps()} == {VIP_TARGET}
     assert followed == [(("onegate", 5030),)]
     assert totals == pytest.approx([20, 120], abs=3)
+
+
+def test_the_checks_of_a_hand_over_are_probed_at_the_low_rate():
+    with running(at_full_rate=False) as scene:
+        watch, totals = scene.watch(), []
+        begun = StepBegun(HandOver(Server(0, "n1", N1), "n2"))
+        for until, event in ((10, begun), (20, Preparing(is_over=True))):
+            watch.on(event)
+            scene.run(until)
+            totals.append(found(scene, VIP_TARGET, "write").requests)
+        assert totals == pytest.approx([20, 120], abs=3)
