@@ -25,7 +25,7 @@ for result in "${results[@]}"; do
     fail driver-missing "oned on {host} runs no driver one_${words[0]}" "Read /var/log/one/oned.log there."
   mkdir "${words[2]}" 2>/dev/null || continue
   mkdir -p "${words[@]:2}"
-  if ! runuser -u oneadmin -- ruby --disable-gems -e "$write" "/proc/${driver#*:}/fd/1" <<< "${words[1]}"; then
+  if ! as_owner "${driver#*:}" ruby --disable-gems -e "$write" "/proc/${driver#*:}/fd/1" <<< "${words[1]}"; then
     rmdir "${words[@]:2}"
     exit 1
   fi

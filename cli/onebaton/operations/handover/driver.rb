@@ -1,4 +1,3 @@
-require 'etc'
 require_relative 'processes'
 
 # One driver of oned. While its two pipes are held open here, it outlives oned.
@@ -13,7 +12,7 @@ class Driver
     @kind = kind
     @pid = pid
     @rest = ''.b
-    as_oneadmin do
+    as_owner do
       @input = File.open("/proc/#{pid}/fd/0", File::WRONLY | File::NONBLOCK)
       @output = File.open("/proc/#{pid}/fd/1", File::RDONLY | File::NONBLOCK)
     end
@@ -53,11 +52,12 @@ class Driver
 
   private
 
-  # In a container, root may not open the descriptors of another user's process.
-  def as_oneadmin
-    user = Etc.getpwnam('oneadmin')
-    Process::Sys.setegid(user.gid)
-    Process::Sys.seteuid(user.uid)
+  # In a container, root may not open the descriptors of another user's process. They belong to root
+  # if Ruby has a file capability, as on a miniONE.
+  def as_owner
+    owner = File.stat("/proc/#{pid}/fd")
+    Process::Sys.setegid(owner.gid)
+    Process::Sys.seteuid(owner.uid)
     yield
   ensure
     Process::Sys.seteuid(0)

@@ -12,12 +12,12 @@ for driver in $drivers; do
     echo "obstacle=its driver one_${driver%:*} is of an unknown kind"
 done
 if [ -n "$drivers" ]; then
-  case $(runuser -u oneadmin -- \
-    grep -c -z -i -E '^(ONE_XMLRPC=|ONEAPI_PROTOCOL=grpc)' "/proc/${drivers##*:}/environ" || true) in
-    0) ;;
-    '') echo "obstacle=the environment of its drivers cannot be read";;
-    *) echo "obstacle=ONE_XMLRPC or ONEAPI_PROTOCOL ties its drivers to one endpoint";;
-  esac
+  driver=${drivers##*:}
+  if ! variables=$(as_owner "$driver" cat "/proc/$driver/environ" | tr '\0' '\n'); then
+    echo "obstacle=the environment of its drivers cannot be read"
+  elif grep -q -i -E '^(ONE_XMLRPC=|ONEAPI_PROTOCOL=grpc)' <<< "$variables"; then
+    echo "obstacle=ONE_XMLRPC or ONEAPI_PROTOCOL ties its drivers to one endpoint"
+  fi
 fi
 endpoint=/var/lib/one/.one/one_endpoint
 if [ -e $endpoint ] && [ ! $endpoint -ef /run/onebaton-relay/endpoint ]; then
