@@ -53,6 +53,10 @@ FOR_MIGRATORS = ("etc/one/sunstone-views.yaml",)
 PER_SERVER = ("etc/one/prometheus/prometheus.yml",)
 #: On a node: the record of its overlay (``overlay/model.py``).
 APPLIED = "var/lib/onebaton/overlay.json"
+#: miniONE copied these hooks into every network driver. They do nothing for other hypervisors, and
+#: from OpenNebula 7.0 on they fail, so that no VM with a NIC boots.
+_FIRECRACKER_HOOK = re.compile(r"var/lib/one/remotes/vnm/[^/]+/(pre|clean)\.d/firecracker")
+_FIRECRACKER_DRIVER = "var/lib/one/remotes/vmm/firecracker/deploy"
 _ORIGINAL, _DIGESTS, _MOUNTS = "original/", "digests", "mounts"
 
 
@@ -190,6 +194,7 @@ def inherit(edited: Edited, fresh: Files, accepted: Collection[str] = ()) -> Inh
     removed: list[str] = []
     gone = edited.digests.keys() - fresh.keys() - {*FOR_MIGRATORS}
     discarded = {name for name in gone if is_accepted(f"/{name}", accepted)}
+    discarded |= _list_obsolete_hooks(edited, fresh)
     for name in sorted({*edited.present, *edited.digests} - discarded):
         present, new = edited.present.get(name), fresh.get(name)
         if present == new or (present and new and present.content == new.content):
@@ -227,6 +232,18 @@ def inherit(edited: Edited, fresh: Files, accepted: Collection[str] = ()) -> Inh
         changes.append(ConfigChange(f"/{TIME_ZONE}", f"time zone {zone}".strip()))
         files[TIME_ZONE] = edited.time_zone
     return Inheritance(tuple(changes), files, tuple(removed))
+
+
+def _list_obsolete_hooks(edited: Edited, fresh: Files) -> set[str]:
+    """The vendor's network hooks for Firecracker, if the image no longer has that driver."""
+    if _FIRECRACKER_DRIVER in fresh:
+        return set()
+    return {
+        name
+        for name, file in edited.present.items()
+        if _FIRECRACKER_HOOK.fullmatch(name)
+        and "exit 0 if hypervisor != 'firecracker'" in file.text
+    }
 
 
 def move_services(files: Files, addresses: Collection[str], vip: str) -> Files:
