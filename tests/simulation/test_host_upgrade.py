@@ -468,6 +468,16 @@ def test_an_old_front_end_is_protected_before_the_cut_and_upgraded_by_finalize()
     assert (both.packages, both.agent, both.is_held, both.state) == (NEW, NEW, False, "on")
 
 
+def test_a_skipped_old_front_end_keeps_its_protection_after_finalize():
+    tool, hosts = make(own=False)
+    both = hosts.hosts[1]
+    both.is_front_end, both.system = True, "ubuntu 20.04"
+    tool.host_settings["skip"] = ("kvm1",)
+    tool.roll()
+    tool.finalize()
+    assert (both.packages, both.is_held, {*both.changes}) == (OLD, True, {"hold"})
+
+
 def test_without_the_setting_no_host_changes_and_each_run_warns():
     tool, hosts = make(upgrade=False)
     for command in (tool.roll, tool.roll, tool.finalize):

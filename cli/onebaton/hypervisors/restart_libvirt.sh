@@ -13,6 +13,11 @@ for unit in libvirtd.service virtqemud.service; do
 done
 deadline=$((SECONDS + 120 * DEADLINE_FACTOR))
 until output=$(runuser -u oneadmin -- virsh --connect qemu:///system list 2>&1); do
-  [ $SECONDS -lt $deadline ] || { echo "$output" >&2; exit 1; }
+  if [ $SECONDS -ge $deadline ]; then
+    # one-deploy masks the modular daemon, so a package that switches to it would leave none.
+    masked=$(systemctl list-unit-files --state=masked --no-legend 'libvirtd*' 'virtqemud*' | awk '{ print $1 }' | xargs || true)
+    echo "$output${masked:+ (masked: $masked; unmask and start either libvirtd or virtqemud)}" >&2
+    exit 1
+  fi
   sleep 1
 done

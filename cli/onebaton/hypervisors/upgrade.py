@@ -9,7 +9,7 @@ from typing import Self
 from onebaton.concurrency.parallel import map_limited
 from onebaton.concurrency.waiting import Pending
 from onebaton.config.inventory import VerifyConfig
-from onebaton.errors import DeadlineError, RefusedError, StepFailedError, UsageError
+from onebaton.errors import DeadlineError, OnebatonError, RefusedError, StepFailedError, UsageError
 from onebaton.health.evidence import abridge
 from onebaton.hypervisors import preflight
 from onebaton.hypervisors.drain import Capacity, check_drains
@@ -17,7 +17,16 @@ from onebaton.hypervisors.maintenance import POLL_S, Maintenance, Operator
 from onebaton.hypervisors.model import Fleet, Host, Inspection, Machine
 from onebaton.hypervisors.ports import HostMachines, HostPool
 from onebaton.hypervisors.record import HostRecord, Records
-from onebaton.hypervisors.waves import DEFERRED, Goal, Progress, Wave, Work, list_work, plan_waves
+from onebaton.hypervisors.waves import (
+    DEFERRED,
+    SKIPPED,
+    Goal,
+    Progress,
+    Wave,
+    Work,
+    list_work,
+    plan_waves,
+)
 from onebaton.model.facts import Unknown
 from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.model.world import Member, World
@@ -190,9 +199,19 @@ class FleetUpgrade:
             raise self._explain(failed, "; the run has stopped")
 
     def protect_deferred(self, world: World) -> None:
+        """Keep the old drivers on each front-end that keeps its old packages."""
         for host, work in list_work(self.goal, self.fleet, self.records.hosts):
-            if work == DEFERRED and isinstance(machine := self.fleet.machines[host.id], Machine):
+            machine = self.fleet.machines[host.id]
+            if not isinstance(machine, Machine) or not machine.software.is_front_end:
+                continue
+            if work == DEFERRED:
                 self.machines.hold_drivers(leader_of(world), machine)
+            elif work == SKIPPED and self.goal.is_outdated(machine):
+                # It may be skipped because root cannot log in there.
+                try:
+                    self.machines.hold_drivers(leader_of(world), machine)
+                except OnebatonError as error:
+                    self.reporter.warn(f"{host.name} may lose its old drivers: {error.message}")
 
     def list_left(self) -> tuple[str, ...]:
         names, details = defaultdict[str, list[str]](list), dict[str, str]()
