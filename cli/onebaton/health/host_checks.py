@@ -68,6 +68,15 @@ def host_memory(case: DoctorInputs) -> Iterator[Finding]:
     yield from _judge(case.placement, Requirement.MEMORY)
 
 
+@check("host-maintenance", because="nodes that stop together cost the quorum", blocks=False)
+def host_maintenance(case: DoctorInputs) -> Iterator[Finding]:
+    """The hosts' automatic updates do not stop several nodes at once."""
+    if case.placement.has_containers:
+        placement = replace(case.placement, hostnames={})
+        yield from _judge(placement, Requirement.MAINTENANCE)
+        yield seen("no host restarts its nodes, or reboots together with another")
+
+
 @check("host-spread", because="a zone without a quorum accepts no writes", blocks=False)
 def host_spread(case: DoctorInputs) -> Iterator[Finding]:
     """The zone keeps its quorum if one host fails."""

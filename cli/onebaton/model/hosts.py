@@ -18,6 +18,7 @@ class Requirement(StrEnum):
     POOL = "pool"
     NETWORK = "network"
     MEMORY = "memory"
+    MAINTENANCE = "maintenance"
 
     def unmet(
         self, cause: str, what: str, evidence: str, remedy: str, *, blocks: bool = True

@@ -32,6 +32,11 @@ UNIT
 order=/etc/systemd/system/libpod-$made.scope.d/onebaton.conf
 mkdir -p "${own%/*}" "${order%/*}"
 printf '# onebaton.instance=%s\n[Unit]\nBefore=%s\n' "$INSTANCE" "$unit" >"$order"
+# The unit runs the host's bash. After an update of libc, needrestart would restart the nodes of all
+# hosts in the same night. It may be installed later.
+mkdir -p /etc/needrestart/conf.d
+# shellcheck disable=SC2016 # Perl
+echo '$nrconf{override_rc}{qr(^onebaton-node-)} = 0;' >/etc/needrestart/conf.d/onebaton.conf
 rm -f "$own.replaced"
 printf '%s\n' "$PROGRAM" >"$own.sh"
 systemctl enable --quiet "$unit"

@@ -19,6 +19,7 @@ from onebaton.platform.podman.adapter import APPLY_TIMEOUT_S, PodmanPlatform
 from onebaton.platform.podman.hosts.examine import HostExaminer
 from onebaton.platform.podman.hosts.images import HostImages
 from onebaton.platform.podman.hosts.machine import HostedMachine
+from onebaton.platform.podman.hosts.maintenance import judge_maintenance, read_maintenance
 from onebaton.platform.podman.hosts.probe import require_route
 from onebaton.platform.podman.hosts.survey import HostFacts, target_of
 from onebaton.platform.podman.inventory import (
@@ -154,7 +155,9 @@ class HostedPodmanPlatform(PodmanPlatform):
 
     def place(self, desired: Sequence[NodeSpec]) -> Placement:
         inventory = self._inventory()
-        return self._place(inventory, desired, inventory.without_machine(desired))[0]
+        placement, _ = self._place(inventory, desired, inventory.without_machine(desired))
+        hosts = read_maintenance(self.ssh, sorted({*placement.host_of.values()}))
+        return replace(placement, problems=(*placement.problems, *judge_maintenance(hosts)))
 
     def _place(
         self, inventory: Inventory, desired: Sequence[NodeSpec], new: Sequence[NodeSpec]
