@@ -28,6 +28,12 @@ BRIDGED, PLAIN = "hosted-host1", "hosted-host2"
 REFUSED = 4
 NETWORK = "ip -br link; ip -br -4 address; ip -4 route; nft list ruleset"
 IMAGES = "podman images --format '{{.Repository}}:{{.Tag}} {{.ID}}' | sort"
+NEEDRESTART = "/etc/needrestart/conf.d"
+#: In automatic mode, as Ubuntu 24.04 has it.
+INSTALL_NEEDRESTART = f"""
+apt-get update --quiet </dev/null && apt-get install --yes needrestart </dev/null
+echo '$nrconf{{restart}} = "a";' > {NEEDRESTART}/automatic.conf
+"""
 
 
 @pytest.fixture(scope="module")
@@ -95,6 +101,21 @@ def test_a_missing_mount_and_a_missing_podman_are_refused(empty: HostedLab):
     assert "`apt-get install podman`" in refusal
     assert f"{SHARED} on {empty.hosts[PLAIN]} is not shared" in refusal
     assert f"{SHARED} is not mounted on {empty.hosts[BRIDGED]}" in refusal
+
+
+def test_a_runtime_in_which_tar_fails_is_refused_before_a_node_exists(empty: HostedLab):
+    """The image has Debian 12, whose tar changes a mode with these calls instead of fchmodat2."""
+    denied = {"names": ["chmod", "fchmod", "fchmodat"], "action": "SCMP_ACT_ERRNO"}
+    profile = json.dumps({"defaultAction": "SCMP_ACT_ALLOW", "syscalls": [denied]})
+    for host in empty.hosts:
+        run_script(host, 'echo "$PROFILE" > /etc/containers/seccomp.json', PROFILE=profile)
+    try:
+        outcome = run(empty.command("bootstrap", "--version", OLD), timeout_s=900)
+    finally:
+        for host in empty.hosts:
+            run_script(host, "rm /etc/containers/seccomp.json")
+    assert (outcome.status, empty.containers()) == (1, [])
+    assert "does not work in podman's container runtime" in " ".join(outcome.err.split())
 
 
 def test_nodes_start_on_both_hosts(lab: HostedLab):
@@ -181,6 +202,26 @@ def test_nodes_outlast_an_update_of_podman(lab: HostedLab):
     run_script(PLAIN, "systemctl restart podman.service podman.socket podman-restart.service")
     assert running_containers(lab.name) == before
     lab.onebaton("drift", "--version", OLD if "hosted-a1" in before else NEW)
+
+
+def test_nodes_outlast_an_update_of_libc_under_needrestart(lab: HostedLab):
+    def update_libc() -> bool:
+        """Whether the nodes' units were restarted."""
+        runs = "systemctl show --property InvocationID 'onebaton-node-*'"
+        before = run_script(PLAIN, runs)
+        run_script(PLAIN, "apt-get install --reinstall --yes libc6 </dev/null")
+        return run_script(PLAIN, runs) != before
+
+    run_script(PLAIN, INSTALL_NEEDRESTART)
+    assert not update_libc()
+    # As a node of an earlier onebaton has it.
+    run_script(PLAIN, f"mv {NEEDRESTART}/onebaton.conf /root")
+    try:
+        assert "needrestart may restart" in run(lab.command("doctor", "--json")).out
+        assert update_libc()
+    finally:
+        run_script(PLAIN, f"mv /root/onebaton.conf {NEEDRESTART}; dpkg --remove needrestart")
+    wait_whole(lab, list_nodes(PLAIN)[0][-2])
 
 
 @pytest.mark.long

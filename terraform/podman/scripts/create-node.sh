@@ -37,6 +37,22 @@ case " sha256:$found " in
         ;;
 esac
 
+# crun 0.17 forbids system calls that are newer than podman's seccomp profile, instead of calling them
+# unknown. Debian 13's tar uses one, fchmodat2, and then cannot unpack a directory.
+try_runtime() {
+    "$podman" "$@" run --rm --pull never --network none --entrypoint sh "$image" -c \
+        'cd /tmp && mkdir -m 755 trial && tar -cf trial.tar trial && rmdir trial && tar -xf trial.tar'
+}
+runtime=
+if ! said=$(try_runtime 2>&1); then
+    runtime=--runtime=runc
+    if ! try_runtime $runtime >/dev/null 2>&1; then
+        echo "$said" >&2
+        echo "the image does not work in podman's container runtime: install the package runc" >&2
+        exit 1
+    fi
+fi
+
 files=$(mktemp -d)
 made=
 finish() {
@@ -92,7 +108,7 @@ VOLUMES
 
 # NET_ADMIN and NET_RAW are for the hook that takes the virtual address and announces it.
 # shellcheck disable=SC2086 # no argument at all without a limit
-made=$("$podman" create --pull never --name "$NODE" --hostname "$NODE" \
+made=$("$podman" $runtime create --pull never --name "$NODE" --hostname "$NODE" \
     --systemd always --cap-add NET_ADMIN,NET_RAW --restart no $memory $shares "$@" \
     --label "onebaton.cluster=$CLUSTER" \
     --label "onebaton.node=$NODE" \

@@ -60,6 +60,8 @@ def find(lines: str, settings: dict, replaced: int = 0) -> list:
         ("volume:0=local|xfs||/", {"hosts": ["fe1"]}),
         ("selinux=yes\nbooleans_off=virt_use_samba", {}),
         ("booleans_off=virt_use_nfs", {}),
+        ("crun=0.17\nrunc=yes", {}),
+        ("crun=1.8.1\nrunc=no", {}),
     ],
 )
 def test_a_suitable_host_passes(lines, settings):
@@ -141,3 +143,9 @@ def test_a_datastore_that_needs_privileges_is_refused(driver, template, causes):
     found = [*find_container_obstacles(ET.fromstring(f"<P><DATASTORE>{datastore}</DATASTORE></P>"))]
     assert [problem.id for problem in found] == causes
     assert all("onedatastore update 100" in problem.remedy for problem in found)
+
+
+def test_an_old_crun_is_a_warning_because_debian_12_runs_in_it():
+    (problem,) = find("crun=0.17\nrunc=no", {})
+    assert (problem.id, problem.blocks) == ("runtime-too-old", False)
+    assert "`apt-get install runc`" in problem.remedy

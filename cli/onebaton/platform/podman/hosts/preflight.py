@@ -100,11 +100,28 @@ class Preflight:
         elif facts.podman_error:
             what, remedy = f"podman does not work on {self.name}", "Fix `podman info` there."
             yield _podman("podman-broken", what, facts.podman_error, remedy)
-        elif tools := [*["podman"] * (not facts.podman), *facts.missing_tools]:
-            manager = facts.package_manager
-            names = " ".join(_PACKAGES.get(manager, {}).get(tool, tool) for tool in tools)
-            remedy = f"Run there: `{manager} install {names}`." if manager else "Install them."
-            yield _podman(PACKAGES_MISSING, f"{self.name} lacks packages", names, remedy)
+        else:
+            yield from self._check_packages()
+
+    def _check_packages(self) -> Iterator[Finding]:
+        facts = self.facts
+        if tools := [*([] if facts.podman else ["podman"]), *facts.missing_tools]:
+            names = " ".join(_PACKAGES.get(facts.package_manager, {}).get(t, t) for t in tools)
+            what = f"{self.name} lacks packages"
+            yield _podman(PACKAGES_MISSING, what, names, self._advise_installing(names))
+        # create-node.sh tries the runtime with the image, and takes runc if it has to.
+        if facts.needs_runc:
+            yield _podman(
+                "runtime-too-old",
+                f"the container runtime of {self.name} cannot run an image of Debian 13",
+                "its crun is older than 1.0, and forbids the system call fchmodat2",
+                self._advise_installing("runc"),
+                blocks=False,
+            )
+
+    def _advise_installing(self, names: str) -> str:
+        manager = self.facts.package_manager
+        return f"Run there: `{manager} install {names}`." if manager else f"Install {names}."
 
     def _check_memory(self) -> Iterator[Finding]:
         each_mib, facts = self.settings.memory_mib, self.facts

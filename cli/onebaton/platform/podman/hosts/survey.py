@@ -57,6 +57,7 @@ class HostFacts:
 
     :param podman: its version; empty if it is not installed.
     :param offered_podman: then the version that apt would install, if that is known.
+    :param needs_runc: podman's runtime is, or would be, a crun 0.x, and runc is not installed.
     :param storage: podman's directory; ``storage_mib`` are free there.
     :param has_one_disk: that directory and ``/var/tmp`` are on the same file system.
     :param addresses: the name of the device of each address.
@@ -69,6 +70,7 @@ class HostFacts:
     podman: str
     offered_podman: str
     podman_error: str
+    needs_runc: bool
     has_systemd: bool
     has_namespaces: bool
     can_limit_memory: bool
@@ -124,6 +126,7 @@ def parse_facts(output: str, directories: list[str]) -> HostFacts:
         podman=values.get("podman", ""),
         offered_podman=values.get("offered", ""),
         podman_error=values.get("podman_error", ""),
+        needs_runc=values.get("crun", "").startswith("0.") and values["runc"] == "no",
         has_systemd=values["systemd"] == "yes",
         has_namespaces=values["namespaces"] == "yes",
         can_limit_memory=values["limits_memory"] == "yes",

@@ -6,6 +6,7 @@ source ../../../node/inspection/datastores.sh
 
 yes_or_no() { if "${@:2}" &>/dev/null; then echo "$1=yes"; else echo "$1=no"; fi; }
 has() { command -v "$1" >/dev/null; }
+find_candidate() { apt-cache policy "$1" | sed -n -E 's/^ *Candidate: ([0-9]+:)?([0-9.]+).*/\2/p'; }
 # print_space KEY PATH: the device and the free space of the nearest directory that exists.
 print_space() {
   local path=$2
@@ -36,8 +37,14 @@ if has podman; then
     echo "podman_error=${said##*$'\n'}"
   fi
 elif has apt-cache; then
-  echo "offered=$(apt-cache policy podman | sed -n -E 's/^ *Candidate: ([0-9]+:)?([0-9.]+).*/\2/p')"
+  echo "offered=$(find_candidate podman)"
 fi
+if has crun; then
+  echo "crun=$(crun --version | awk 'NR == 1 { print $3 }')"
+elif ! has podman && has apt-cache; then
+  echo "crun=$(find_candidate crun)"
+fi
+yes_or_no runc has runc
 echo "storage=$storage"
 print_space storage "$storage"
 print_space temporary /var/tmp
