@@ -67,6 +67,12 @@ _MESSAGES = {
         "port {name} does not answer on {node}",
         "Bake the package and the unit of its service, and carry its files: `onebaton inventory`.",
     ),
+    "raft-port": (
+        "the other new nodes cannot call {node} on port {name}, which Raft needs",
+        "Let the new nodes reach each other there: check firewalls and security groups. For port "
+        "2634, also check GRPC_PORT and GRPC_LISTEN_ADDRESS in oned.conf, and move any other "
+        "service that listens there.",
+    ),
     "reference": (
         "{name} is missing on {node}",
         "Bake or carry what is missing, or change the file that needs it. A proxy for the Ruby "

@@ -22,8 +22,9 @@ from onebaton.cloud.guard import Cloud, Findings, Generations
 from onebaton.cloud.monitors import read_monitors
 from onebaton.cloud.old_servers import Checked, OldServers
 from onebaton.cloud.probe import LOCALHOST, Probe, Services, Targets, choose_reverse_logins
+from onebaton.cloud.raft_ports import RaftPorts
 from onebaton.cloud.sites import Answer, ask_sites, compare_sites, port_of
-from onebaton.cloud.surface import EVERYWHERE, Surface
+from onebaton.cloud.surface import Surface
 from onebaton.cloud.survey import survey_cloud
 from onebaton.concurrency.parallel import map_limited, on_all
 from onebaton.concurrency.waiting import Pending
@@ -33,8 +34,14 @@ from onebaton.model.finding import Finding, Verdict
 from onebaton.model.node import SshTarget
 from onebaton.model.survey import CloudSurvey, Logins, Pool
 from onebaton.model.world import Member, World
+from onebaton.model.zone import GRPC_PORT, supports_grpc
 from onebaton.node.access.reachability import OPEN, knock
-from onebaton.node.inspection.listening import OPENNEBULA_UNITS, is_operator_port, is_stable
+from onebaton.node.inspection.listening import (
+    EVERYWHERE,
+    OPENNEBULA_UNITS,
+    is_operator_port,
+    is_stable,
+)
 from onebaton.ports import Clock
 from onebaton.rollout.steps.step import StepContext, inventory_sources, leader_of
 from onebaton.util.lists import name_some
@@ -100,12 +107,30 @@ class SshCloud(Cloud):
         if differences:
             ctx.clock.sleep(PAUSE_S)
             failures += confirmed(differences, surface.compare()[0])
+        failures += self._check_raft_ports(ctx, world, nodes, seen)
         sites = tuple((url, answer.status) for url, answer in surface.sites.items())
         checked = _count(seen.results[nodes[0]]) + [plural(len(sites), "web site")] * bool(sites)
         findings = self._classify(failures, checked=checked)
         return replace(baseline, sites=sites), replace(
             findings, warnings=(*findings.warnings, *warnings)
         )
+
+    def _check_raft_ports(
+        self, ctx: StepContext, world: World, nodes: Sequence[SshTarget], seen: Seen
+    ) -> list[Finding]:
+        """Of the nodes that are not servers yet."""
+        outside = [node for node in nodes if node.name in world.node_facts]
+        facts = [world.node_facts[node.name] for node in outside]
+        uses_grpc = any(supports_grpc(one.package_version or "0") for one in facts)
+        ports = (ctx.port, GRPC_PORT) if uses_grpc else (ctx.port,)
+        has_started = any(one.oned_active or one.waiting for one in facts)
+        check = partial(
+            RaftPorts(self.probe, outside, seen.services, ports).check, has_started=has_started
+        )
+        if not (failures := check()):
+            return []
+        ctx.clock.sleep(PAUSE_S)
+        return [found for found in confirmed(failures, check()) if self._is_required(found.id)]
 
     def verify(
         self, ctx: StepContext, world: World, baseline: Baseline, *, strict: bool

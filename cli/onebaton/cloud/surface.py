@@ -12,9 +12,7 @@ from onebaton.config.firewall import FIREWALL_ITEM, Allowance
 from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
 from onebaton.model.zone import GRPC_PORT
-from onebaton.node.inspection.listening import FIRST_EPHEMERAL, is_operator_port
-
-EVERYWHERE = ("*", "0.0.0.0", "[::]")  # noqa: S104 - as ss prints them
+from onebaton.node.inspection.listening import EVERYWHERE, FIRST_EPHEMERAL, is_operator_port
 
 
 @dataclass(frozen=True)

@@ -45,6 +45,7 @@ _OTHER_KINDS = (
     *("hypervisor", "bridge", "way-back", "drivers", "monitoring", "datastore", "hook", "ldap"),
     *("server", "canary", "removed-driver", "web", "datastore-driver", "reference", "site"),
     *("firewall", "exposed", "database", "database-user", "database-password", "fault", "driver"),
+    "raft-port",
 )
 #: Each machine has its own of these, or onebaton writes them.
 _RESERVED = (

@@ -6,6 +6,7 @@ import os
 import signal
 import socket
 import sys
+import threading
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -28,6 +29,8 @@ from oned.settings import Delays, Settings, SettingsError
 from oned.store import Store
 from oned.zone_calls import ZoneCalls
 from oned.zone_table import ZoneTable
+
+GRPC_PORT = 2634
 
 _RAFT_PART_OF_START = 0.2
 #: However slow the rest of a start is, Raft's timer runs after this many seconds (measured).
@@ -111,6 +114,8 @@ class Daemon:
             _sleep_until(started + self._delays.start_delay_s)
             journal.info("ReM", "Starting Request Manager...")
             server.start()
+            if self._release.has_grpc and settings.number("PORT") == GRPC_PORT - 1:
+                _occupy((settings.text("LISTEN_ADDRESS"), GRPC_PORT))
             journal.info("ReM", f"Starting XML-RPC server, port {settings.text('PORT')} ...")
             journal.info("ReM", "Request Manager started")
         except (BootstrapError, DatabaseError, SettingsError, OSError) as error:
@@ -161,6 +166,17 @@ class Daemon:
             requests_max=settings.number("KEEPALIVE_MAX_CONN"),
         )
         return raft, server
+
+
+def _occupy(address: tuple[str, int]) -> None:
+    """Listen where the real one serves gRPC, and close each connection."""
+    listener = socket.create_server(address)
+
+    def close_all() -> None:
+        while True:
+            listener.accept()[0].close()
+
+    threading.Thread(target=close_all, name="grpc", daemon=True).start()
 
 
 def _stop_signals() -> int:

@@ -35,15 +35,20 @@ def find_reachable(
     connect_timeout_s: float,
     timeout_s: float,
     announce: str = "",
+    must_listen: bool = False,
 ) -> list[tuple[str, int]]:
     """The addresses and ports that answer this machine; a refused connection is an answer.
 
     :param announce: an address of the machine, announced to its neighbours first.
+    :param must_listen: only an accepted connection is an answer.
     """
     done = ssh.run(
         host,
         shell.script(
-            "node/access/tcp_probe.sh", connect_timeout_s=connect_timeout_s, own_address=announce
+            "node/access/tcp_probe.sh",
+            connect_timeout_s=connect_timeout_s,
+            own_address=announce,
+            must_listen="yes" if must_listen else "no",
         ),
         stdin="".join(f"{address} {port}\n" for address, port in places),
         timeout_s=timeout_s,

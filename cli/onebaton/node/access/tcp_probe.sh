@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Read lines "address port" from standard input, and print those that answer this machine. A refused
-# connection counts as an answer, because a packet came back.
-: "${connect_timeout_s:?}"
+# connection counts as an answer, because a packet came back, unless must_listen is yes.
+: "${connect_timeout_s:?}" "${must_listen:?}"
 : "${own_address?}"  # announced to all neighbours first; may be empty
 source ../service/unit.sh
 
@@ -9,7 +9,7 @@ probe() {
   local said
   if said=$(timeout "$connect_timeout_s" bash -c 'exec 3<>"/dev/tcp/$0/$1"' "$1" "$2" 2>&1); then
     echo "$1 $2"
-  else
+  elif [ "$must_listen" = no ]; then
     case "$said" in *refused*|*reset*) echo "$1 $2";; esac
   fi
 }

@@ -1,5 +1,6 @@
 """The TCP ports on which a front-end listens (``listening.sh``)."""
 
+EVERYWHERE = ("*", "0.0.0.0", "[::]")  # noqa: S104 - as ss prints them
 #: From this port on, the kernel assigns ports, so they differ between machines.
 FIRST_EPHEMERAL = 32768
 #: OpenNebula's units that the image's recipe, ``oned`` or the leader's hook starts. Others that an
