@@ -39,6 +39,7 @@ from onebaton.image.repository import (
     select,
     with_login,
 )
+from onebaton.model.driver_messages import name_unknown
 from onebaton.model.image import UNKNOWN_SCHEMA, Image, Schema
 from onebaton.model.secret import Secret
 from onebaton.ports import Clock, Platform, Reporter, TrialNode
@@ -237,6 +238,12 @@ def bake_image(
         except OnebatonError as error:
             reporter.warn(f"{image.short} could not be removed: {error.message}")
         raise
+    if unknown := name_unknown(found.driver_messages):
+        reporter.warn(
+            f"the drivers of {tested.short} have messages that onebaton does not know ({unknown}). "
+            "Once its nodes lead, a leader change or a rollback waits for running operations "
+            "instead of handing them over"
+        )
     reporter.note(f"baked {tested.short}, which requires the schema {found.schema}")
     return tested
 
@@ -259,6 +266,7 @@ class TrialResult(NamedTuple):
     schema: Schema
     configuration: bytes
     packages: Mapping[str, str]
+    driver_messages: Sequence[str] = ()
 
 
 def run_trial(node: TrialNode, recipe: Recipe) -> TrialResult:
@@ -277,7 +285,9 @@ def run_trial(node: TrialNode, recipe: Recipe) -> TrialResult:
     if problems or schema is None:
         raise TrialFailedError(problems)
     packages = dict(map(str.split, facts.get("package", ())))
-    return TrialResult(schema, b64decode("".join(facts.get("configuration", ()))), packages)
+    configuration = b64decode("".join(facts.get("configuration", ())))
+    messages = " ".join(facts.get("driver-messages", ())).split()
+    return TrialResult(schema, configuration, packages, messages)
 
 
 def read_facts(output: str) -> dict[str, list[str]]:

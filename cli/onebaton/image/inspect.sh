@@ -2,6 +2,9 @@
 # Reports facts about a booted machine, a line each: ``onebaton-fact KEY VALUE``. A key may repeat.
 # systemd's private socket is created at boot. Host keys and root's authorized_keys must be newer
 # (a trial over ssh adds the latter): those that are older were in the image.
+# shellcheck disable=SC3046 # onebaton puts the file in this place
+source driver_messages.sh
+
 fact() { printf 'onebaton-fact %s %s\n' "$1" "$2"; }
 fact unit-load "$(systemctl show --property=LoadState --value opennebula.service)"
 fact unit-active "$(systemctl show --property=ActiveState --value opennebula.service)"
@@ -47,4 +50,5 @@ find / -xdev \( -path /proc -o -path /sys -o -path /usr -o -path /var/lib/dpkg \
     -o -type f -name '*_auth' -print | while read -r file; do fact credentials "$file"; done
 grep -rlsi -e opennebula -e onebaton /etc/apt | while read -r file; do fact source "$file"; done
 fact configuration "$(base64 -w 0 /usr/share/onebaton/configuration.tar.gz)"
+fact driver-messages "$(list_driver_messages)"
 fact looked yes

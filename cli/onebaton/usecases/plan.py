@@ -23,6 +23,7 @@ from onebaton.model.node import Preview, StateIdentity
 from onebaton.model.secret import Secret
 from onebaton.model.world import World
 from onebaton.node.config.overlay.directory import read_overlay
+from onebaton.operations.handover.limits import describe_fallback
 from onebaton.options import Options
 from onebaton.planner import PlanView, describe_roll, plan_roll
 from onebaton.review.artefact import Artefact, PlanOptions
@@ -77,7 +78,20 @@ class Decision:
     @property
     def warnings(self) -> tuple[str, ...]:
         differences = self.differences
-        return (*self.effects, *differences.warnings, *differences.follow_ups, *self.host_warnings)
+        return (
+            *self.effects,
+            *differences.warnings,
+            *differences.follow_ups,
+            *self.host_warnings,
+            *self._describe_fallback(),
+        )
+
+    def _describe_fallback(self) -> list[str]:
+        leader = self.world.leader
+        if self.leader_change is None or leader is None or leader.version is None:
+            return []
+        text = describe_fallback(leader.version, self.desired.image.version)
+        return [text] if text else []
 
     @property
     def route(self) -> Itinerary:

@@ -1,6 +1,7 @@
 """The drivers' messages, and the limits of their hand-over."""
 
 import base64
+import re
 from xml.etree import ElementTree as ET
 
 import pytest
@@ -94,7 +95,15 @@ def test_a_spool_has_no_stamps_before_the_kill():
         (vm(HOTPLUG, EXEC), "7.4.0 7.0.2", True),
         (vm(HOTPLUG, EXEC), "7.4.0 7.2.0", False),
         (vm(RESTORE, RBD), "7.4.0 7.4.0", True),
-        (vm(BACKUP), "7.4.0 7.4.9", True),
+        (vm(BACKUP), "7.4.0 7.4.9", False),
+        (vm(BACKUP, INCREMENTS), "6.10.0 7.4.9", False),
+        (vm(BACKUP, INCREMENTS), "7.4.9 6.10.0", False),
+        (vm(BACKUP, CD), "6.10.0 7.4.9", True),
+        (vm(BACKUP, RBD + INCREMENTS), "7.4.0 7.4.9", False),
+        (vm(BACKUP, RBD + INCREMENTS), "7.4.8 7.4.9", False),
+        (vm(BACKUP, RBD + INCREMENTS), "7.4.9 7.4.0", True),
+        (vm(BACKUP, RBD + INCREMENTS), "7.2.2 7.4.0", True),
+        (vm(BACKUP), "7.4.9 7.6.0", True),
         (vm(BACKUP), "7.4.9 7.4.9", False),
         (vm(BACKUP), "9.0.0 9.0.0", True),
         (vm(BACKUP), "7.4.0 ", True),
@@ -102,6 +111,29 @@ def test_a_spool_has_no_stamps_before_the_kill():
 )
 def test_what_is_waited_for(operation, releases, waits):
     assert limits.must_wait(operation, Examination(), *releases.split(" ")) == waits
+
+
+@pytest.mark.parametrize(
+    ("releases", "said"),
+    [
+        ("6.10.0 7.4.0", ""),
+        ("7.4.9 7.4.9", ""),
+        ("6.10.0 7.4.9", "7.4.9 is a patch .* a return to 6.10.0 waits for incremental"),
+        ("7.4.9 7.4.0", "7.4.9 is a patch .* this leader change waits for incremental"),
+        ("7.4.0 7.6.0", "does not know OpenNebula 7.6.0: the leader change waits"),
+    ],
+)
+def test_a_plan_names_its_fallback(releases, said):
+    text = limits.describe_fallback(*releases.split())
+    assert re.search(said, text) if said else not text
+
+
+def test_the_plan_names_each_risk_of_a_patch_release():
+    assert {(one.states, one.traits) for one in limits.PATCH_RISKS} == {
+        ("BACKUP.*", ("rbd", "increments")),
+        ("RESTORE", ("increments",)),
+        ("SAVE_MIGRATE", ("host devices",)),
+    }
 
 
 def test_copies_through_the_virtual_ip_are_waited_for():

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 
 from onebaton import shell
+from onebaton.model.driver_messages import name_unknown
 from onebaton.model.node import SshTarget
 from onebaton.model.world import Member
 from onebaton.node.access.answers import parse_or_raise
@@ -27,7 +28,10 @@ class SshDrivers(NodeAdapter, Drivers):
     def examine(self, host: SshTarget) -> Examination:
         script = self._script("operations/handover/examine.sh")
         found = shell.read_pairs(self._ask(host, script, "examining oned's drivers"))
-        return Examination(found.get("obstacle", ""), "is_at_vip" in found)
+        obstacle = found.get("obstacle", "")
+        if unknown := name_unknown(found.get("messages", "").split()):
+            obstacle = f"its drivers have messages that onebaton does not know: {unknown}"
+        return Examination(obstacle, "is_at_vip" in found)
 
     def keep(self, host: SshTarget, spool: str) -> None:
         files = {name: shell.text_of(f"operations/handover/{name}") for name in _PROGRAMS}

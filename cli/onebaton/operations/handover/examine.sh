@@ -4,7 +4,9 @@
 : "${vips:?}"
 source find_drivers.sh
 source ../../node/config/read_conf.sh
+source ../../image/driver_messages.sh
 
+echo "messages=$(list_driver_messages)"
 [ -n "$drivers" ] || echo "obstacle=oned runs no drivers"
 for driver in $drivers; do
   # Without the names of its threads, nothing shows when it has finished.

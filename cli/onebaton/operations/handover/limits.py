@@ -11,7 +11,8 @@ from onebaton.operations.handover.model import Examination
 from onebaton.operations.model import Operation, VmOperation
 from onebaton.operations.proven import is_proven
 
-#: The last release of each series whose source was compared with the others.
+#: The last release of each series whose source was compared with the others. Its later patch
+#: releases are known too: none has ever changed a state's number, or removed a driver's message.
 COMPARED = {(6, 8): 3, (6, 10): 5, (7, 0): 2, (7, 2): 0, (7, 4): 0}
 #: In these states a driver may log in to its own front-end, or have a hypervisor do so.
 _COPYING = "PROLOG.*|EPILOG.*|HOTPLUG(_(PROLOG|EPILOG|SAVEAS).*)?|DISK_RESIZE_UNDEPLOYED"
@@ -46,23 +47,64 @@ MISFITS = (
 )
 
 
+#: What patch releases have changed so that an earlier release damages a backup or a VM when it ends
+#: the operation. A patch release that was not compared may do that again.
+PATCH_RISKS = tuple(one for one in MISFITS if not one.since.endswith(".0") and not one.is_mutual)
+#: Their names in a plan.
+_RISKY = (
+    "incremental backups on Ceph, restores of VMs with incremental backups, and cold migrations "
+    "with PCI devices or NUMA nodes"
+)
+
+
 def is_known(release: str, successor: str) -> bool:
-    """A release of a compared series always understands itself."""
-    keys = {_key(release), _key(successor)}
-    return all(
-        (major, minor) in COMPARED and (len(keys) == 1 or patch <= COMPARED[major, minor])
-        for major, minor, patch in keys
-    )
+    return all(_key(one)[:2] in COMPARED for one in (release, successor))
+
+
+def _is_compared(release: str) -> bool:
+    major, minor, patch = _key(release)
+    return patch <= COMPARED.get((major, minor), -1)
+
+
+def _may_have_unknown_results(release: str, successor: str) -> bool:
+    """Whether ``release`` was not compared, and the successor may lack its changes."""
+    old, new = _key(release), _key(successor)
+    return not _is_compared(release) and not (old[:2] == new[:2] and old <= new)
 
 
 def fits(operation: Operation, release: str, successor: str) -> bool:
     """Whether the successor ends the operation as its own release would."""
     old, new = _key(release), _key(successor)
-    return is_known(release, successor) and not any(
-        (new < _key(one.since) <= old or (one.is_mutual and old < _key(one.since) <= new))
-        and re.fullmatch(one.states, operation.state)
-        and operation.traits.issuperset(one.traits)
+    misfits = [
+        one
         for one in MISFITS
+        if new < _key(one.since) <= old or (one.is_mutual and old < _key(one.since) <= new)
+    ]
+    if _may_have_unknown_results(release, successor):
+        misfits += PATCH_RISKS
+    return is_known(release, successor) and not any(
+        re.fullmatch(one.states, operation.state) and operation.traits.issuperset(one.traits)
+        for one in misfits
+    )
+
+
+def describe_fallback(release: str, successor: str) -> str:
+    """What a plan says if onebaton has not compared one of the releases; otherwise empty."""
+    unseen = " and ".join(dict.fromkeys(r for r in (release, successor) if not _is_compared(r)))
+    if not is_known(release, successor):
+        return (
+            f"onebaton does not know OpenNebula {unseen}: the leader change waits for running "
+            "operations instead of handing them over (docs/operations.md)"
+        )
+    if not unseen or _key(release) == _key(successor):
+        return ""
+    when = "this leader change"
+    if not _may_have_unknown_results(release, successor):
+        when = f"a return to {release}"
+    return (
+        f"OpenNebula {unseen} is a patch release that onebaton has not examined. Running "
+        "operations are handed over, which may leave quota counters wrong: run `onebaton fsck` "
+        f"afterwards. As a precaution, {when} waits for {_RISKY}"
     )
 
 
