@@ -226,3 +226,17 @@ def test_a_logo_is_kept_although_the_release_adds_a_paragraph_below_it():
     assert merge_lines(original, own, original.replace("# Who", added)) == own.replace(
         "# Who", added
     )
+
+
+@pytest.mark.parametrize(
+    ("text", "driver", "is_carried"),
+    [
+        (b"exit 0 if hypervisor != 'firecracker'", "kvm", False),
+        (b"exit 0 if hypervisor != 'firecracker'", "firecracker", True),
+        (b"the operator's own", "kvm", True),
+    ],
+)
+def test_the_hooks_of_firecracker_end_with_their_driver(text, driver, is_carried):
+    hook = "var/lib/one/remotes/vnm/fw/pre.d/firecracker"
+    image = {f"var/lib/one/remotes/vmm/{driver}/deploy": File(b"")}
+    assert (hook in inherit(Edited({hook: File(text)}, {}, {}), image).files) is is_carried

@@ -63,16 +63,21 @@ def with_rpm_places(paths: Iterable[str]) -> Iterator[str]:
 def merge(archives: Iterable[bytes], desired: Callable[[str], bool]) -> bytes:
     """One archive of the wanted members of several, under their Debian paths.
 
-    A crontab is as the operator wrote it, even if its jobs are stopped there.
+    A crontab is as the operator wrote it, even if its jobs are stopped there. A CA certificate
+    that has moved leaves a link, because settings such as ``ldap_auth.conf`` may name its path.
     """
-    packed, seen = io.BytesIO(), set[str]()
+    packed, seen, links = io.BytesIO(), set[str](), dict[str, str]()
     with tarfile.open(fileobj=packed, mode="w") as merged:
         for archive in archives:
             with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
                 for member in tar:
                     path = debian_path(f"/{member.name}")
                     is_plain = member.isfile() or member.isdir() or member.issym()
-                    if path in seen or not is_plain or not desired(path):
+                    if not is_plain or not desired(path):
+                        continue
+                    if path != f"/{member.name}" and path.startswith(_AUTHORITIES):
+                        links[member.name] = path
+                    if path in seen or member.linkname == path:
                         continue
                     seen.add(path)
                     content = tar.extractfile(member) if member.isfile() else None
@@ -81,6 +86,10 @@ def merge(archives: Iterable[bytes], desired: Callable[[str], bool]) -> bytes:
                         content, member.size = io.BytesIO(text), len(text)
                     member.name, member.pax_headers = path[1:], {}
                     merged.addfile(member, content)
+        for name in (name for name, path in links.items() if path in seen):
+            link = tarfile.TarInfo(name)
+            link.type, link.linkname = tarfile.SYMTYPE, links[name]
+            merged.addfile(link)
     return packed.getvalue()
 
 
