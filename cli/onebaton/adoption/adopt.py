@@ -1,14 +1,16 @@
 """Adopts a zone: reads it, then writes its ``cluster.yaml`` and the files that it names."""
 
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from onebaton import shell
 from onebaton.adoption.document import Draft
 from onebaton.adoption.draft import describe, platform_of
 from onebaton.adoption.foreign import read_key
-from onebaton.adoption.hypervisors import examine_hypervisors
+from onebaton.adoption.hypervisors import ask_hypervisors, examine_hypervisors
 from onebaton.adoption.image import find_target
 from onebaton.adoption.podman import examine_front_ends, explain
 from onebaton.adoption.proposal import fetch_baked
@@ -44,13 +46,17 @@ from onebaton.zone.datastores import read_container_obstacles
 
 @dataclass(frozen=True, slots=True)
 class Adopted:
-    """The files written. ``baked`` has the paths that were copied into ``directory``."""
+    """The files written. ``baked`` has the paths that were copied into ``directory``.
+
+    :param software: what ``cloud/host_software.sh`` has answered on each hypervisor.
+    """
 
     draft: Draft
     module: Path | None
     directory: Path
     baked: list[str]
     needs_rehearsal: bool
+    software: Mapping[str, tuple[int, str]]
 
 
 def adopt_zone(
@@ -92,10 +98,11 @@ def adopt_zone(
             if hosting.obstacles and (platform is None or platform_of(found.machine) == "podman"):
                 reasons, hosting = hosting.obstacles, None
         platform = platform or ("podman" if hosting else platform_of(found.machine))
+        reporter.progress("examining the hypervisors")
+        api, script = open_api(timeout_s=60.0), shell.script("cloud/host_software.sh")
+        software = ask_hypervisors(api, access.endpoint, ssh, found.host, script)
         if platform == "kvm":
-            reporter.progress("examining the hypervisors")
             subnet = found.address.network
-            api = open_api(timeout_s=60.0)
             hypervisors = examine_hypervisors(api, access.endpoint, ssh, found.host, subnet)
             found = replace(found, hypervisors=hypervisors)
         draft = describe(found, platform, base, target, hosting)
@@ -112,7 +119,8 @@ def adopt_zone(
     write_new(out, draft.text, force=force)
     module = write_module(out.with_name("module")) if platform == "module" else None
     is_new_series = version_key(draft.version)[:2] != version_key(installed)[:2]
-    return Adopted(draft, module, directory, baked, is_new_series or len(found.zone.servers) == 1)
+    needs_rehearsal = is_new_series or len(found.zone.servers) == 1
+    return Adopted(draft, module, directory, baked, needs_rehearsal, software)
 
 
 def _write_changes(

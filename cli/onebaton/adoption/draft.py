@@ -20,6 +20,7 @@ from onebaton.adoption.losses import list_losses
 from onebaton.adoption.needs import Forecast
 from onebaton.adoption.network import bound_directory, is_shared_mount
 from onebaton.adoption.podman import Hosting, draft_hosts
+from onebaton.adoption.ports import list_port_notes
 from onebaton.adoption.solo import Solo
 from onebaton.adoption.survey import ForeignZone, vips_of
 from onebaton.config.packages import is_removed
@@ -93,6 +94,7 @@ def describe(
     draft.settings = {key: section for key, section in draft.settings.items() if section}
     draft.losses += list_losses(found)
     draft.notes += _notes(found)
+    draft.notes += list_port_notes(found, draft.version)
     items = {item.id: item for item in _place_items(draft, found, platform)}
     mounts = [
         item.id.removeprefix("mount:") for item in filter(is_shared_mount, found.inventory.items)

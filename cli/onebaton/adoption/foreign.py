@@ -51,6 +51,7 @@ class ForeignMachine:
     :param database: the server's version and the character set; each is empty if unreadable.
     :param keys: paths of apt keys with OpenNebula in their name.
     :param mtus: by the name of the interface.
+    :param sunstone_port: 0 unless the Ruby Sunstone is enabled.
     """
 
     system: tuple[str, str, str]
@@ -68,6 +69,7 @@ class ForeignMachine:
     mtus: Mapping[str, int]
     vm_logs: int = 0
     topology: Mapping[str, str] = field(default_factory=dict)
+    sunstone_port: int = 0
 
     def hook(self, role: str) -> RaftHook:
         name = f"RAFT_{role.upper()}_HOOK"
@@ -107,6 +109,7 @@ def parse(output: str) -> ForeignMachine:
         mtus={name: int(mtu) for name, mtu in re.findall(r"(\S+),(\d+)", values["mtus"])},
         vm_logs=int(values.get("vm_logs", 0)),
         topology=read_topology(values),
+        sunstone_port=int(values.get("sunstone_port") or 0),
     )
 
 

@@ -17,6 +17,9 @@ echo "virtualisation=$(systemd-detect-virt || true)"
 statements /etc/one/oned.conf 1 | decided 1 "$managed" | cut -f 2- | coded config
 section /etc/one/monitord.conf NETWORK | coded network
 echo "packages=$(opennebula_packages 2>/dev/null | grep '^opennebula' | tr '\n' ' ' || true)"
+if systemctl is-enabled --quiet opennebula-sunstone.service 2>/dev/null; then
+  echo "sunstone_port=$(sed -n -E 's/^:port: *([0-9]+).*/\1/p' /etc/one/sunstone-server.conf | tail -n 1 || true)"
+fi
 echo "vm_logs=$(find /var/log/one /var/lib/one/vms -maxdepth 2 -regex '.*/[0-9]+\(/vm\)?\.log' 2>/dev/null | wc -l || true)"
 echo "version=$({ dpkg-query -W -f='${source:Upstream-Version}' opennebula ||
   rpm -q --qf '%{VERSION}' opennebula; } 2>/dev/null || true)"

@@ -52,20 +52,25 @@ def examine_hypervisors(
     api: OneZone, endpoint: str, ssh: Ssh, front_end: SshTarget, subnet: IPv4Network
 ) -> Mapping[str, Candidate | Unknown]:
     """Log in to the hypervisors from a front-end, as its drivers do; the result is by name."""
+    script = shell.script("adoption/hypervisor.sh", subnet=subnet)
+    answers = ask_hypervisors(api, endpoint, ssh, front_end, script)
+    return {name: parse_candidate(line) for name, (_, line) in answers.items()}
+
+
+def ask_hypervisors(
+    api: OneZone, endpoint: str, ssh: Ssh, front_end: SshTarget, remote: str
+) -> dict[str, tuple[int, str]]:
+    """The exit status and the last line of a script on each hypervisor, by its name."""
     names = list_kvm_hosts(str(api.request(endpoint, "hostpool.info")))
     if not names:
         return {}
     script = shell.script(
-        "cloud/logins.sh",
-        remote=shell.script("adoption/hypervisor.sh", subnet=subnet),
-        forward="no",
-        at_once=MOST_ASKED,
-        deadline_s=LOGIN_S,
+        "cloud/logins.sh", remote=remote, forward="no", at_once=MOST_ASKED, deadline_s=LOGIN_S
     )
     lines = "".join(f"{name}\n" for name in names)
     done = ssh.run(front_end, script, stdin=lines, timeout_s=2 * LOGIN_S, what="asking hypervisors")
     rows = (line.split("\t") for line in done.stdout.splitlines())
-    return {row[0]: parse_candidate(row[2]) for row in sorted(rows) if len(row) == 3}
+    return {row[0]: (int(row[1]), row[2]) for row in sorted(rows) if len(row) == 3}
 
 
 def list_kvm_hosts(pool: str) -> list[str]:

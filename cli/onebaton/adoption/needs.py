@@ -4,6 +4,7 @@ This is a forecast, made before there is an image. A rollout looks the same refe
 new nodes themselves (``cloud/local.sh``).
 """
 
+import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
@@ -21,6 +22,8 @@ from onebaton.util.lists import grouped, name_some
 #: The origins of the references in OpenNebula's own settings, and in its objects and their drivers.
 SETTINGS, OBJECTS = "/etc/one", "objects"
 PASSWORD_ITEM = "database-password:oned"  # noqa: S105 - a name
+#: The packages of Python's modules, except for its standard library.
+_PYTHON_MODULE = re.compile(r"python3-(?!libs$|minimal$)[\w.-]+")
 #: Every node has these, although no package owns them.
 _STANDARD_DIRECTORIES = ("/home", "/media", "/mnt", "/opt", "/root", "/srv")
 #: Packages and the platform create files there that no package owns.
@@ -37,6 +40,7 @@ class Need:
     :param place: the path that provides it.
     :param package: the package with that path.
     :param package_item: the item that decides whether new nodes get that package, if one does.
+    :param is_foreign: the front-end has another distribution than new nodes.
     """
 
     server: str
@@ -48,24 +52,28 @@ class Need:
     can_carry: bool
     package: str
     package_item: str
+    is_foreign: bool = False
 
     @property
     def item(self) -> str:
         """Its name in ``inventory.dropped``, and in the checks of a rollout."""
+        if self.origin.startswith("hook:"):
+            return self.origin
         is_bare = self.kind in ("path", "program", "interpreter")
         return f"reference:{self.name if is_bare else f'{self.kind}:{self.name}'}"
 
 
 def parse_needs(server: str, rows: Iterable[Sequence[str]], machine: Scan) -> Iterator[Need]:
     software = Software(machine, frozenset())
-    for origin, file, kind, name, place, shape, size, package in rows:
-        can_carry = shape == "f" and int(size) <= CARRIED_BYTES and can_move(place)
+    for origin, file, kind, name, found_at, shape, size, package in rows:
+        can_carry = shape == "f" and int(size) <= CARRIED_BYTES and can_move(found_at)
         owner = software.package_items.get(package)
         # The image has platform packages of its own, and other distributions have other names.
         is_certain = machine.is_like_image and not debian.is_platform_package(package)
         item = owner.id if owner and is_certain else ""
         files = debian_path(origin), debian_path(file)
-        yield Need(server, *files, kind, name, debian_path(place), can_carry, package, item)
+        place, is_foreign = debian_path(found_at), not machine.is_like_image
+        yield Need(server, *files, kind, name, place, can_carry, package, item, is_foreign)
 
 
 @dataclass(frozen=True)
@@ -94,6 +102,8 @@ class Forecast:
     def _is_kept(self, need: Need) -> bool:
         if need.origin in (SETTINGS, OBJECTS):
             return need.kind == "path" and not need.package
+        if need.origin.startswith("hook:"):
+            return need.kind == "library"
         units = (item for item in self.items.values() if item.id.startswith("unit:"))
         users = {unit.fate for unit in units if need.origin in list_unit_files(unit.id[5:])}
         origin = self.items.get(need.origin)
@@ -112,7 +122,17 @@ class Forecast:
             is_lost = owner.fate == "dropped" and self.fate_of(f"package:{package}") != "baked"
             doubt = f"new nodes lack {need.name}: bake package:{package}"
             return replace(dropped, doubt=doubt) if is_lost else None
+        if need.is_foreign and need.kind == "library" and _PYTHON_MODULE.fullmatch(package):
+            return self._judge_module(need)
         return self._judge_path(need) if need.place and not package else None
+
+    def _judge_module(self, need: Need) -> Item | None:
+        """Distributions mostly agree on the names of Python's packages."""
+        item = f"package:{need.package.lower()}"
+        if self.fate_of(item) is not None or item in self.items:
+            return None
+        doubt = f"new nodes lack the module {need.name}: check that Debian's package has this name"
+        return Item(item, "", "baked", doubt)
 
     def _judge_path(self, need: Need) -> Item | None:
         path, fate = need.place, self.fate_of(need.place)

@@ -9,11 +9,15 @@ source ../node/database/sqlite.sh
 
 # A rollout looks these up again, and then needs an answer of the database.
 follow_objects() {
-  local path user
+  local path user name command
   { list_context_files "$database" 2>/dev/null || true; } | while IFS=$'\t' read -r path user; do
     follow_context_file "$path" "$user"
   done
   list_own_drivers | while IFS= read -r path; do follow_driver "$path" </dev/null; done
+  { list_hooks "$database" 2>/dev/null || true; } | while IFS=$'\t' read -r name command; do
+    path=$(locate_hook "$command")
+    [ ! -f "$path" ] || follow "hook:$name" "$path" /var/lib/one </dev/null
+  done
 }
 
 needs=$(while IFS= read -r path; do follow_kept "$path"; done; follow_opennebula; follow_objects)

@@ -45,8 +45,8 @@ check_mount() {
 }
 
 check_hook() {
-  local item=hook:$1 path=${2%% *}
-  [[ $path == /* ]] || path=/var/lib/one/remotes/hooks/$path
+  local item=hook:$1 path
+  path=$(locate_hook "$2")
   if as_oneadmin test -f "$path" -a -x "$path"; then
     result "$item" "" ok
     needs+=$(follow "$item" "$path" /var/lib/one)$'\n'

@@ -24,8 +24,7 @@ SELECT 'login', EXTRACTVALUE(body, '/MARKETPLACE/TEMPLATE/BRIDGE_LIST'), '' FROM
 -- Images that are ready, used or disabled.
 SELECT 'image', EXTRACTVALUE(body, '/IMAGE/DATASTORE_ID'), EXTRACTVALUE(body, '/IMAGE/SOURCE')
   FROM image_pool WHERE EXTRACTVALUE(body, '/IMAGE/STATE') IN ('1', '2', '3', '8');
-SELECT 'hook', name, EXTRACTVALUE(body, '/HOOK/TEMPLATE/COMMAND') FROM hook_pool
-  WHERE EXTRACTVALUE(body, '/HOOK/TEMPLATE/REMOTE') <> 'YES' ORDER BY oid;
 SQL
+list_hooks "$database" | sed 's/^/hook\t/'
 list_context_files "$database" | sed 's/^/context\t/'
 list_own_drivers | sed 's/^/driver\t/'

@@ -3,7 +3,7 @@
 They yield nothing about what was not surveyed: a clone's hosts, or hypervisors before a plan.
 """
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
 from onebaton.config.inventory import is_accepted
@@ -142,6 +142,12 @@ def judge_hypervisors(survey: CloudSurvey, target: str, *, running: str) -> Iter
     yield from _not_reached(survey)
 
 
+def find_unsupported(software: Mapping[str, HostSoftware | Unknown], target: str) -> list[Finding]:
+    """The hypervisors whose systems a release is known not to support."""
+    survey = CloudSurvey(software=tuple(software.items()))
+    return [found for found in _judge_systems(survey, target) if found.verdict is Verdict.WARNING]
+
+
 def list_remaining_work(survey: CloudSurvey, release: str) -> tuple[str, ...]:
     """What is left to do once the zone runs a release, in its order, as notes of a report."""
     results = (
@@ -204,11 +210,23 @@ def _judge_systems(survey: CloudSurvey, target: str) -> Iterator[Finding]:
             yield warning(
                 f"OpenNebula {target} does not support {system}",
                 f"on {hosts}",
-                f"One host at a time: run `onehost flush HOST`, wait until it has no VMs, {change} "
-                "and the node package, then run `onehost enable HOST`.",
+                _advise_new_system(survey, names, change),
             )
     if supported:
         yield seen("; ".join(supported))
+
+
+def _advise_new_system(survey: CloudSurvey, names: Collection[str], change: str) -> str:
+    """The only hypervisor has nowhere to move its VMs."""
+    if len(survey.software) > 1:
+        return (
+            f"One host at a time: run `onehost flush HOST`, wait until it has no VMs, {change} "
+            "and the node package, then run `onehost enable HOST`."
+        )
+    remedy = f"Power its VMs off, {change} as an upgrade of its system, and resume them."
+    if any(_answered(survey)[name].is_front_end for name in names):
+        remedy += " Or name it in hypervisors.skip: it then keeps its present packages and drivers."
+    return remedy
 
 
 def _judge_packages(survey: CloudSurvey, target: str) -> Iterator[Finding]:

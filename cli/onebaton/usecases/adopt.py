@@ -5,14 +5,17 @@ from dataclasses import replace
 from pathlib import Path
 
 from onebaton.adoption.adopt import adopt_zone
+from onebaton.adoption.podman import explain
 from onebaton.adoption.survey import Access, endpoint_of
 from onebaton.adoption.update import Update, update_section
+from onebaton.cloud.survey import parse_software
 from onebaton.config.distributions import CURRENT_RELEASE, choose_for_release
 from onebaton.config.gitignore import ignore_private_files
 from onebaton.config.release_urls import is_series
 from onebaton.config.types import Version, find_problem
 from onebaton.context import Context
 from onebaton.errors import UsageError
+from onebaton.health.hypervisor_checks import find_unsupported
 from onebaton.node.config.overlay.fetch import advise_review
 from onebaton.options import DEFAULT_CONFIG
 from onebaton.report.console import open_reporter
@@ -49,6 +52,8 @@ def adopt(
         yield f"{decisions} of {total} entries of its inventory need your decision (DECIDE:)"
     yield from (f"not taken over: {loss}" for loss in draft.losses)
     yield from draft.notes
+    software = {name: parse_software(*answer) for name, answer in adopted.software.items()}
+    yield from map(explain, find_unsupported(software, draft.version))
     yield "then, in this order:"
     named = "" if out == DEFAULT_CONFIG else f" --config {out}"
     rehearsal = ["rehearse"] if adopted.needs_rehearsal else []

@@ -72,3 +72,22 @@ def test_a_site_of_apache_on_almalinux_and_its_port_are_decisions(tmp_path):
     assert "/etc/apache2/sites-enabled" in decisions.pop(site)
     assert "declared.ports" in decisions.pop("port:443")
     assert decisions == {}
+
+
+@pytest.mark.parametrize(
+    ("system", "package", "decision"),
+    [
+        ("ubuntu", "python3-requests", "package:python3-requests"),
+        ("almalinux", "python3-PyMySQL", "package:python3-pymysql"),
+        ("almalinux", "python3-libs", None),
+    ],
+)
+def test_the_module_of_a_hook_is_named_before_the_bake(tmp_path, system, package, decision):
+    machine, hook = Machine(), "/var/lib/one/remotes/hooks/billing.py"
+    machine.records[0] = ("system", system, "9")
+    machine.add("need", "hook:billing", hook, "library", "x", "/usr/lib/x.py", "f", "9", package)
+    named = [name for name, why in list_decisions(machine, tmp_path).items() if hook in why]
+    assert named == ([decision] if decision else [])
+    if decision:
+        left = without_fate(machine.inventory, with_fates(baked=(decision,)))
+        assert not any(hook in item.what for item in left)

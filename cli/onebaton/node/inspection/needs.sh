@@ -33,9 +33,21 @@ is_in_use() {
 follow_opennebula() {
   local image=/usr/share/onebaton/configuration.tar.gz
   local files=(-type f \( -name '*.conf' -o -name '*.conf.onebaton-dist' \) ! -path '*/vmm_exec/*')
-  find /etc/one "${files[@]}" -exec grep -h -v '^[[:blank:]]*#' {} + 2>/dev/null |
-    { grep -v -x -F -f <(tar -x -z -O -f $image etc/one 2>/dev/null) || true; } |
-    look_up_all /etc/one /etc/one '' opennebula || true
+  local file lines
+  lines=$(find /etc/one "${files[@]}" -exec grep -H -v '^[[:blank:]]*#' {} + 2>/dev/null |
+    awk 'FILENAME == ARGV[1] { shipped[$0]; next } !(substr($0, index($0, ":") + 1) in shipped)' \
+      <(tar -x -z -O -f $image etc/one 2>/dev/null || true) - || true)
+  cut -d : -f 1 <<< "$lines" | uniq | while IFS= read -r file; do
+    awk -v start="$file:" 'index($0, start) == 1 { print substr($0, length(start) + 1) }' <<< "$lines" |
+      look_up_all /etc/one "${file%.onebaton-dist}" '' opennebula
+  done || true
+}
+
+# locate_hook COMMAND: print the path of its program.
+locate_hook() {
+  local path=${1%% *}
+  [[ $path == /* ]] || path=/var/lib/one/remotes/hooks/$path
+  echo "$path"
 }
 
 # follow_context_file PATH OBJECT. It is data, and may be in any directory.

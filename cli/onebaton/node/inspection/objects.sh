@@ -23,6 +23,12 @@ SQL
     }'
 }
 
+# list_hooks DATABASE: print the name and the command of each hook that runs on the leader.
+list_hooks() {
+  sql "$1" <<< "SELECT name, EXTRACTVALUE(body, '/HOOK/TEMPLATE/COMMAND') FROM hook_pool
+    WHERE EXTRACTVALUE(body, '/HOOK/TEMPLATE/REMOTE') <> 'YES' ORDER BY oid;"
+}
+
 # Print the programs in remotes that the operator has added or changed: drivers, and their hooks.
 list_own_drivers() (
   image=/usr/share/onebaton/configuration.tar.gz remotes=var/lib/one/remotes
