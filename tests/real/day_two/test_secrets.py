@@ -1,4 +1,4 @@
-"""Commands on the leader, certificates and oneadmin's password: none of them needs a failover."""
+"""Commands on the leader, certificates and passwords: none of them needs a failover."""
 
 import secrets
 import ssl
@@ -73,3 +73,22 @@ def test_oneadmins_password(repository: Repository, administrator: Administrator
         repository.sh("onebaton exec -- sh -c 'onegroup create probe && onegroup delete probe'")
         administrator.onebaton("doctor")
     assert (estate.leader(), estate.raft(leader)["TERM"]) == (leader, term)
+
+
+def test_serveradmins_password(repository: Repository, administrator: Administrator):
+    estate = repository.zone.estate
+    leader, prefix = estate.leader(), f"{estate.name}-{repository.generation}"
+    former = estate.sh(leader, "cat /var/lib/one/.one/oneflow_auth")
+    repository.sh(read_procedure("Changing serveradmin's password").replace("prod-a", prefix))
+    files = "cd /var/lib/one/.one; grep -h ^serveradmin: *_auth"
+    logins = {
+        line for at in repository.site.list_servers() for line in estate.sh(at, files).split()
+    }
+    assert len(logins) == 1
+    assert former.strip() not in logins
+    assert logins.pop().partition(":")[2] not in administrator.transcript.read_text()
+    # OneFlow answers only if oned accepts its token.
+    repository.site.wait_for_flow()
+    administrator.onebaton("doctor")
+    administrator.onebaton("switchover")
+    repository.site.wait_for_flow()
