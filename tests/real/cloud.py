@@ -246,4 +246,8 @@ def set_up_like_minione(estate: Estate) -> Cloud:
         shared = "SHARED = YES\nTM_MAD = qcow2\nDISK_TYPE = FILE"
         estate.call(estate.vip, "one.datastore.update", datastore, shared, 1)
     cloud.set_up("localhost")
+    addresses = "AR = [ TYPE = IP4, IP = 172.16.100.2, SIZE = 100 ]"
+    network = f"NAME = vnet\nVN_MAD = fw\nBRIDGE = minionebr\nSECURITY_GROUPS = 0\n{addresses}"
+    estate.call(estate.vip, "one.vn.allocate", network, -1)
+    estate.call(estate.vip, "one.template.update", 0, "NIC = [ NETWORK = vnet ]", 1)
     return cloud

@@ -97,7 +97,7 @@ def remove_fireedge(estate: Estate, address: str) -> None:
 
 def build_like_minione(estate: Estate, packages: Packages) -> None:
     """Start one machine that is both front-end and hypervisor."""
-    start_machines(estate, packages, ("fe1",))
+    start_machines(estate, packages, ("fe1",), *WITH_TAP_DEVICES)
     estate.own_address = estate.hypervisor
     estate.run_script(estate.hypervisor, "configure_like_minione.sh")
     _start_single(estate)

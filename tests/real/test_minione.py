@@ -7,13 +7,15 @@ from collections.abc import Iterator
 from xml.etree import ElementTree as ET
 
 import pytest
-from tests.real.administrator import Administrator
+from tests.real.administrator import COMMAND_TIMEOUT_S, Administrator
 from tests.real.cloud import set_up_like_minione
 from tests.real.conftest import FIGURES
+from tests.real.downloads import downloading
 from tests.real.estate import HAND_BUILT, Estate
 from tests.real.hand_built import build_like_minione
 from tests.real.hosts import Hosts
 from tests.real.lab import LOGS, built_estate
+from tests.real.on_files.using import wait_for_new_leader
 from tests.real.packages import FIRST, LATEST, Packages
 from tests.real.zone import Zone
 
@@ -40,6 +42,19 @@ def zone(estate: Estate, pytestconfig: pytest.Config) -> Zone:
     return Zone(estate, cloud, pytestconfig.stash.setdefault(FIGURES, []))
 
 
+def hand_download_over(estate: Estate, administrator: Administrator, *words: str) -> None:
+    """Run a command that changes the leader, while a driver downloads an image."""
+    former = estate.leader()
+    with downloading(estate, words[0]) as download, administrator.running(*words) as command:
+        wait_for_new_leader(estate, former, command)
+        download.release()
+        outcome = command.finish(timeout_s=COMMAND_TIMEOUT_S)
+    assert outcome.status == 0, outcome.err
+    note = f"handed over: image {download.image} ({words[0]}) LOCKED: its driver succeeded"
+    assert note in " ".join(outcome.out.split())
+    download.require_complete(estate.hypervisor)
+
+
 def test_adopt(zone: Zone, administrator: Administrator):
     estate = zone.estate
     zone.cloud.require_working()
@@ -62,10 +77,10 @@ def test_adopt(zone: Zone, administrator: Administrator):
 
 def test_cut_over(zone: Zone, administrator: Administrator):
     estate = zone.estate
-    administrator.onebaton("rollout", "--until", "provisioned")
+    administrator.onebaton("rollout", "--until", "held")
     estate.own_address = ""  # the clients move
     with zone.under_writes(f"miniONE to {LATEST}"):
-        administrator.onebaton("rollout")
+        hand_download_over(estate, administrator, "rollout")
     zone.verify("a", LATEST, led_by=[HAND_BUILT, "a"])
     host = ET.fromstring(estate.call(estate.vip, "one.host.info", 0, False))
     assert host.findtext("NAME") == estate.hypervisor
@@ -81,7 +96,9 @@ def test_the_old_front_end_keeps_its_packages_and_drivers(zone: Zone, administra
 
 
 def test_roll_back(zone: Zone, administrator: Administrator):
-    zone.roll_back_to_single(administrator)
+    with zone.under_writes("rollback to miniONE"):
+        hand_download_over(zone.estate, administrator, "rollback", "--yes")
+    zone.verify_single(led_by=["a", HAND_BUILT])
 
 
 def test_finalize_upgrades_the_old_front_end(zone: Zone, administrator: Administrator):
@@ -93,6 +110,8 @@ def test_finalize_upgrades_the_old_front_end(zone: Zone, administrator: Administ
     hosts.cycle_offline(0)
     assert hosts.packages() == hosts.drivers() == [LATEST]
     zone.verify("a", LATEST, led_by=[HAND_BUILT, "a"])
+    # That check has booted a VM with a NIC, with the new drivers.
+    assert zone.estate.sh(zone.estate.hypervisor, "find /var/tmp/one -name firecracker") == ""
     assert "cannot run the drivers" not in administrator.onebaton("status").out
     with administrator.edit() as settings:
         del settings["zone"]["single_server"]
