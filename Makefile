@@ -1,5 +1,5 @@
 # onebaton: `make help` lists the targets.
-# In a pipeline: make bake VERSION=7.4.0 && make rollout VERSION=7.4.0 CONFIG=cluster.yaml
+# In a pipeline: make bake VERSION=7.4 && make rollout VERSION=7.4 CONFIG=cluster.yaml
 
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
@@ -67,7 +67,7 @@ needs-demo: needs-python
 needs-unit needs-lint needs-docs needs-release:
 	@$(SETUP) python $(@:needs-%=%)
 
-bake: needs-bake ## Bake an image (VERSION=7.4.0 CONFIG=cluster.yaml)
+bake: needs-bake ## Bake an image (VERSION=7.4 CONFIG=cluster.yaml)
 	@$(ONEBATON) bake $(args)
 
 check: needs-operator ## Validate the configuration (CONFIG=cluster.yaml)
