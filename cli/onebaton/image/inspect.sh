@@ -2,7 +2,7 @@
 # Reports facts about a booted machine, a line each: ``onebaton-fact KEY VALUE``. A key may repeat.
 # systemd's private socket is created at boot. Host keys and root's authorized_keys must be newer
 # (a trial over ssh adds the latter): those that are older were in the image.
-# shellcheck disable=SC3046 # onebaton puts the file in this place
+# shellcheck disable=SC3046,SC3051 # onebaton puts the file in this place
 source driver_messages.sh
 
 fact() { printf 'onebaton-fact %s %s\n' "$1" "$2"; }
