@@ -70,7 +70,7 @@ def travel(commit: str, packages: Packages, size: int, *, is_long: bool) -> dict
 def find_misses(now: dict[str, Figures], size: int) -> Iterator[str]:
     for step, figures in now.items():
         for name, value in figures.items():
-            if name.startswith("failed") and value:
+            if name.startswith(("failed", "extra")) and value:
                 yield f"{step}: {value} {name}"
             if name in REQUESTS and value > figures["API"] + LATER_S:
                 yield f"{step}: {name} pauses {value - figures['API']:.1f} s longer than the API"

@@ -28,7 +28,7 @@ from tests.real.zone import Zone
 #: With more, followers on two shared processors fall too far behind for a hand-over.
 WRITES_HZ = 2.5
 MORE_SWITCHOVERS = 9
-#: Seconds and counts by name. Those that begin with "failed" have to be 0.
+#: Seconds and counts by name. Those that begin with "failed" or "extra" have to be 0.
 Figures = dict[str, float]
 #: These users need images that this cloud lacks.
 _ABSENT = ("shared-persistent", "local-persistent")
@@ -168,7 +168,8 @@ class Journey:
             changes = stack.enter_context(hooks.changing_states(site))
             with zone.under_writes("leader change", vip_hz=writes_hz):
                 yield figures, changes
-        assert len(zone.leaderships) == failovers + 1, zone.leaderships
+        assert len(zone.leaderships) > failovers, zone.leaderships
+        figures["extra elections"] = len(zone.leaderships) - failovers - 1
         zone.require_writes([zone.estate.leader()])
         service.wait_for_reports(2)
         figures["duration"], figures["API"] = (
