@@ -6,7 +6,7 @@ Each test starts from the result of the previous one.
 import pytest
 from tests.real.across.changing import change_leader
 from tests.real.across.holding import holding
-from tests.real.administrator import CHANGES, Administrator
+from tests.real.administrator import CHANGES, REFUSED, Administrator
 from tests.real.estate import HAND_BUILT
 from tests.real.lab import DIRECTORY
 from tests.real.on_files.checker import require_intact
@@ -18,6 +18,9 @@ from tests.real.zone import Zone
 
 NEWER = "7.4.9"
 HELD = ("live-migrate", "undeploy-transfer", "cbt-backup")
+#: On a podman host, this also affects its nodes, as a firewall in the network would.
+CLOSE_GRPC_PORT = """nft 'table netdev closed {
+    chain ingress { type filter hook ingress device eth0 priority 0; tcp dport 2634 drop; }; }'"""
 
 
 @pytest.fixture(scope="module")
@@ -39,11 +42,21 @@ def test_the_plan_names_its_fallback(administrator: Administrator):
     adopt_as_hosts(administrator, NEWER)
     plan = " ".join(administrator.onebaton("plan", status=CHANGES).out.split())
     assert f"{NEWER} is a patch release that onebaton has not examined" in plan
-    administrator.onebaton("rollout", "--until", "held")
-    administrator.onebaton("hypervisors", "upgrade")
+
+
+def test_a_closed_grpc_port_is_refused(zone: Zone, administrator: Administrator):
+    estate = zone.estate
+    host, leader = estate.addresses(HAND_BUILT)[1], estate.leader()
+    estate.sh(host, CLOSE_GRPC_PORT)
+    refusal = " ".join(administrator.onebaton("rollout", status=REFUSED).err.split())
+    estate.sh(host, "nft delete table netdev closed")
+    assert "on port 2634, which Raft needs" in refusal
+    assert estate.leader() == leader
 
 
 def test_cut_over(site: FileSite, zone: Zone, administrator: Administrator):
+    administrator.onebaton("rollout", "--until", "held")
+    administrator.onebaton("hypervisors", "upgrade")
     with holding(site, *HELD) as held:
         change_leader(zone, administrator, held, "rollout")
     require_release(zone, site, NEWER)
