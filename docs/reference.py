@@ -93,7 +93,8 @@ def _section(section: Mapping[str, Any], kinds: Mapping[str, Any], prefix: str) 
     for name, one in inner:
         key = f"{prefix}{name}"
         kind = one["properties"].get("kind", {}).get("const")
-        yield f"\n##{'#' * bool(prefix)} {key}{f' of the kind {kind}' if kind else ''}\n"
+        title = f"{key} of the kind {kind}" if kind else key
+        yield f"\n### {title}\n" if prefix else f"\n## {title}\n"
         yield f"{one.get('description', '')}\n"
         yield from _section(one, kinds, f"{key}.")
 

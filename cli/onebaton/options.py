@@ -127,5 +127,9 @@ class HostRequest:
 
     @property
     def words(self) -> str:
-        named = (f" --host {name}" for name in self.hosts)
-        return "".join((*named, " --drain" * self.drain, " --reboot" * self.reboot))
+        words = "".join(f" --host {name}" for name in self.hosts)
+        if self.drain:
+            words += " --drain"
+        if self.reboot:
+            words += " --reboot"
+        return words

@@ -61,7 +61,8 @@ def locate_failure(text: str, stderr: str) -> tuple[str, str]:
     """
     names = _NAME_LINE.findall(text)
     first, _, rest = text.strip().partition("\n")
-    location = f"script: {', '.join(names) or first + ' …' * bool(rest)}"
+    beginning = f"{first} …" if rest else first
+    location = f"script: {', '.join(names) or beginning}"
     traced = _TRACED.search(stderr)
     number = int(traced[1]) if traced else 0
     for command in _COMMAND.findall(f"{text}\n"):

@@ -286,7 +286,8 @@ class RehearsalView:
         """The objects that go with a table's rows. ``vm_import`` lists the VMs that are ended."""
         pool = "vm_pool" if table == "vm_import" else table
         names = [str(row) for row in self.removed if row.table == pool]
-        return ", ".join(names[:limit]) + " and more" * (len(names) > limit)
+        listed = ", ".join(names[:limit])
+        return f"{listed} and more" if len(names) > limit else listed
 
     @property
     def losses(self) -> dict[str, str]:

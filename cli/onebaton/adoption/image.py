@@ -99,9 +99,13 @@ def _list_mirrors(
         return
     old = named_by_base(codename)
     for system in list_for_release(version):
-        # Without a system in its URL, it is known to have packages for the old one only.
-        url = replace_system(source.url, system.repository) or source.url * (system is old)
-        for found in list_release_urls(url, version) if url else ():
+        url = replace_system(source.url, system.repository)
+        # A URL that names no system is known to have packages only for the old system.
+        if not url and system is old:
+            url = source.url
+        if not url:
+            continue
+        for found in list_release_urls(url, version):
             yield system, replace(source, url=found)
 
 

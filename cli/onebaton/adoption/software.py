@@ -197,12 +197,13 @@ class Software:
             doubt = f"configured or listening on {system}: to keep it, bake {instead}"
             return replace(item, fate="dropped", doubt=doubt)
         doubt = "new nodes run Debian: bake its packages for those that you need"
-        running = ", ".join(sorted(filter(None, self._unknown)))
+        if running := ", ".join(sorted(filter(None, self._unknown))):
+            doubt += f". These have enabled services: {running}"
         return Item(
             f"package:{system}/{name}",
             f"package of {system}",
             "dropped",
-            doubt=doubt + f". These have enabled services: {running}" * bool(running),
+            doubt=doubt,
             group=f"package:{system}/*",
         )
 
@@ -236,7 +237,7 @@ class Software:
                 doubt = "its service is dropped; put it into declared.ports if new nodes serve it"
                 package = self.package_items.get(self._units[unit], owner)
                 is_decision = (owner.doubt or package.doubt) not in ("", SERVES_A_BRIDGE)
-                yield replace(item, fate="dropped", doubt=doubt * is_decision)
+                yield replace(item, fate="dropped", doubt=doubt if is_decision else "")
             else:
                 yield item
         for directory in self.scan.names("data"):

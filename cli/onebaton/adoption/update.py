@@ -54,7 +54,7 @@ def update_section(
     baked = [str(entry.value) for entry in entries if entry.key == "baked"]
     fetched = proposal.fetch_baked(ssh, hosts, found.items, baked, directory) if fetch else []
     is_named = "directory" in config.fates.model_fields_set
-    text = proposal.render(entries, directory=os.path.relpath(directory, base) * is_named)
+    text = proposal.render(entries, directory=os.path.relpath(directory, base) if is_named else "")
     suspected = (item.id for item in found.items if item.may_hold_secret)
     withheld = [path for path in suspected if fetch and config.fates.fate_of(path) == "baked"]
     return Update(text, len(added), fetched, withheld)

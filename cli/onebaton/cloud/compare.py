@@ -109,7 +109,9 @@ class SshCloud(Cloud):
             failures += confirmed(differences, surface.compare()[0])
         failures += self._check_raft_ports(ctx, world, nodes, seen)
         sites = tuple((url, answer.status) for url, answer in surface.sites.items())
-        checked = _count(seen.results[nodes[0]]) + [plural(len(sites), "web site")] * bool(sites)
+        checked = _count(seen.results[nodes[0]])
+        if sites:
+            checked.append(plural(len(sites), "web site"))
         findings = self._classify(failures, checked=checked)
         return replace(baseline, sites=sites), replace(
             findings, warnings=(*findings.warnings, *warnings)

@@ -198,8 +198,11 @@ def _run(given: _Invocation, call: Call, invoke: Callable[[Call], Answer], words
                 call.obj = closing.enter_context(Context(options, reporter, confirm))
                 recover_state(call.obj, words)
                 answer = invoke(call)
-            with contextlib.suppress(*[KeyboardInterrupt] * answer.is_endless):
+            try:
                 _show(answer, given, reporter)
+            except KeyboardInterrupt:
+                if not answer.is_endless:
+                    raise
         except OnebatonError as error:
             if given.options.selection and error.resolution and error.status in _ABOUT_ZONE:
                 error.resolution += f"\nCommands for this zone need: {given.options.selection}"

@@ -58,7 +58,7 @@ def called_by_grpc(own: Peer) -> Finding:
 
 def tables_differ(peer: Peer, rows: Collection[RowKey]) -> Finding:
     tables = (
-        f"{table} {', '.join(map(str, ids[:NAMED]))}{' …' * (len(ids) > NAMED)}"
+        f"{table} {', '.join(map(str, ids[:NAMED]))}{' …' if len(ids) > NAMED else ''}"
         for table, ids in grouped(sorted(rows)).items()
     )
     return Finding(

@@ -108,11 +108,16 @@ def find_incompatible(survey: CloudSurvey | Unknown, world: World) -> Finding | 
     silent = (dict(survey.software).keys() - read.keys()) & survey.behind
     if not old and not silent:
         return None
-    places = [f"on {abridge(old)}"] * bool(old)
-    places += [f"probably on {abridge(silent)} (unreachable)"] * bool(silent)
+    places, remedies = [], []
+    if old:
+        places.append(f"on {abridge(old)}")
+    if silent:
+        places.append(f"probably on {abridge(silent)} (unreachable)")
     waiting = [name for name, found in old.items() if found.is_front_end and world.kept_servers]
-    remedies = [f"{abridge(waiting)} must wait for `onebaton finalize`."] * bool(waiting)
-    remedies += ["Run `onebaton hypervisors upgrade`."] * (len(waiting) < len(old) + len(silent))
+    if waiting:
+        remedies.append(f"{abridge(waiting)} must wait for `onebaton finalize`.")
+    if len(waiting) < len(old) + len(silent):
+        remedies.append("Run `onebaton hypervisors upgrade`.")
     return Finding(
         "drivers-incompatible",
         f"{plural(len(old) + len(silent), 'hypervisor')} cannot run the drivers of {release}",
@@ -248,16 +253,18 @@ def _judge_packages(survey: CloudSurvey, target: str) -> Iterator[Finding]:
             continue
         directory, upgrade, install = _MANAGERS[manager]
         problem = f"{version} is older than {target}" if version else "is not installed"
-        restart = " and `systemctl restart libvirtd` (or virtqemud)" * package.endswith("kvm")
-        caution = " A rollback needs its front-end packages: wait until `onebaton finalize`."
+        restart = caution = ""
+        if package.endswith("kvm"):
+            restart = " and `systemctl restart libvirtd` (or virtqemud)"
+        if is_front_end:
+            caution = " A rollback needs its front-end packages: wait until `onebaton finalize`."
         yield warning(
             f"{package} {problem}",
             f"on {abridge(names)}",
             f"{'Run `onebaton hypervisors upgrade`. Or as' if version else 'As'} root on each, "
             f"before `onehost sync`: point OpenNebula's repository in {directory} "
             f"at {target}, then run `{upgrade if version else install} {package}`{restart}."
-            + caution
-            * is_front_end,
+            + caution,
         )
     if current:
         yield seen("; ".join(current))

@@ -397,9 +397,10 @@ def inventory(case: DoctorInputs) -> Iterator[Finding]:
             remedy = "Correct that. `onebaton inventory --fetch` copies the baked files again."
             yield found(f"{added.item}: {added.problem}", str(added), remedy)
         else:
+            hint = f"; {added.hint}" if added.hint else ""
             yield found(
                 f"{added.item} is not in the inventory, and new nodes would lack it",
-                f"{added.what} on {', '.join(added.servers)}{f'; {added.hint}' * bool(added.hint)}",
+                f"{added.what} on {', '.join(added.servers)}{hint}",
                 f"Put it into inventory.{added.proposed} or another list: `onebaton inventory` "
                 "prints the section with all proposals.",
             )

@@ -157,8 +157,10 @@ class Maintenance:
             return self._select(lambda work: work.packages)
 
         def judge(machine: Machine) -> str:
+            if not self.goal.is_outdated(machine):
+                return ""
             found = ", ".join(f"{name} {version}" for name, version in machine.software.packages)
-            return f"after the package step it has {found}" * self.goal.is_outdated(machine)
+            return f"after the package step it has {found}"
 
         self._each("listing the QEMU processes of", outdated(), self._record_processes)
         warned: dict[str, list[str]] = {}
@@ -212,8 +214,11 @@ class Maintenance:
         def due() -> list[Work]:
             return self._select(lambda work: work.reboot)
 
+        def judge(machine: Machine) -> str:
+            return "it has not gone down" if machine.needs_reboot else ""
+
         def find_down(works: Sequence[Work]) -> Mapping[int, str]:
-            return self._examine(works, lambda found: "it has not gone down" * found.needs_reboot)
+            return self._examine(works, judge)
 
         # One at a time, and in this thread: each changes the quorum for the next.
         for work in due():
@@ -258,8 +263,9 @@ class Maintenance:
             return self._select(lambda work: work.host.state != "offline")
 
         def judge(machine: Machine) -> str:
-            found = machine.drivers or "no release"
-            return f"after the copy it has the drivers of {found}" * (machine.drivers != release)
+            if machine.drivers == release:
+                return ""
+            return f"after the copy it has the drivers of {machine.drivers or 'no release'}"
 
         def find_silent(works: Sequence[Work]) -> Mapping[int, str]:
             hosts = (self.pool.read_host(self.leader, work.host.id) for work in works)

@@ -112,7 +112,8 @@ def list_side_effects(inspections: Mapping[str, Inspection]) -> Iterator[str]:
     def describe(found: Inspection) -> Iterator[str]:
         for action, packages in grouped(found.changes).items():
             has_qemu = action == "upgrade" and any(name.startswith("qemu") for name in packages)
-            yield f"the package step also {action}s {', '.join(packages)}{_UNDER_VMS * has_qemu}"
+            caution = _UNDER_VMS if has_qemu else ""
+            yield f"the package step also {action}s {', '.join(packages)}{caution}"
         yield from (_EDITED[fate].format(path) for fate, path in found.edited)
 
     hosts = grouped((text, name) for name, found in inspections.items() for text in describe(found))

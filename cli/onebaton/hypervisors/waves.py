@@ -97,7 +97,7 @@ class Wave:
         done = [verb for name, verb in verbs.items() if any(getattr(w, name) for w in self.works)]
         what = " and ".join(filter(None, (", ".join(done[:-1]), *done[-1:])))
         names = abridge(work.host.name for work in self.works)
-        noun = "hypervisor" + "s" * (len(self.works) > 1)
+        noun = "hypervisors" if len(self.works) > 1 else "hypervisor"
         return f"{what or 'update the drivers of'} the {noun} {names}"
 
 

@@ -198,7 +198,8 @@ class Quorum:
             return f"{text}, no quorum"
         if self.tolerance == 0:
             return f"{text}, survives no further failure"
-        return f"{text}, survives {self.tolerance} more failure{'s' * (self.tolerance > 1)}"
+        noun = "failure" if self.tolerance == 1 else "failures"
+        return f"{text}, survives {self.tolerance} more {noun}"
 
 
 def version_key(version: str) -> tuple[int, ...]:

@@ -102,7 +102,7 @@ class SshOperations(Operations):
             paths = (shlex.quote(path) for path in (first, first.partition(".")[0]))
             script = 'path=$drivers/{}; [ -e "$path" ] || path=$drivers/{}\n'.format(*paths)
             script += f'set -- "$path" {shlex.join(arguments)}\n'
-        script += '"$@"' + " || true" * program.may_fail
+        script += '"$@" || true' if program.may_fail else '"$@"'
         if program.vm is not None:
             info = self._look(leader).read("vm.info", program.vm)
             stdin = base64.b64encode(objects.as_for_driver(info))

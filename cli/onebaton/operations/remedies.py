@@ -98,11 +98,12 @@ def _advise_backup(vm: VmOperation, here: Inspection) -> str:
         commands.insert(0, _virsh(vm, vm.place, "resume"))
     elif here.domain and vm.freeze == "AGENT":
         commands.insert(0, _virsh(vm, vm.place, "domfsthaw"))
-    backup_command = (
-        f"`onevm backup{' --reset' * vm.is_incremental} -d {vm.backup_datastore} {vm.id}`"
-    )
-    warning = ". No other backup may come in between: without a reset it can damage disk and chain"
-    return _run(*commands, _recover(vm, "failure"), backup_command) + warning * vm.is_incremental
+    commands.append(_recover(vm, "failure"))
+    if not vm.is_incremental:
+        return _run(*commands, f"`onevm backup -d {vm.backup_datastore} {vm.id}`")
+    remedy = _run(*commands, f"`onevm backup --reset -d {vm.backup_datastore} {vm.id}`")
+    warning = "No other backup may come in between: without a reset it can damage disk and chain"
+    return f"{remedy}. {warning}"
 
 
 def _advise_migration(vm: VmOperation, found: Mapping[Place, Inspection]) -> str:

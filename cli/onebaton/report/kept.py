@@ -46,9 +46,10 @@ def key_of(run: str, form: str) -> str:
 def render(view: ReportView, form: str) -> str:
     if form == "json":
         return json.dumps(asdict(view), indent=2)
+    alert = f"Warning: {view.alert} " if view.alert else ""
     variables = {
         "view": view,
-        "headline": f"Warning: {view.alert} " * bool(view.alert) + headline(view),
+        "headline": alert + headline(view),
         "picture": draw(view),
         "is_restart": is_restart,
     }

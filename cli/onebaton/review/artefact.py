@@ -243,11 +243,7 @@ def plain(artefact: WrittenPlan) -> dict[str, object]:
 
 def essence(artefact: Artefact) -> str:
     """Digest over a plan without its times and without what the doctor found."""
-    passing = {
-        "created_at",
-        "expires_at",
-        "findings",
-        "jobs",
-        *["changes"] * (not artefact.changes),
-    }
+    passing = {"created_at", "expires_at", "findings", "jobs"}
+    if not artefact.changes:
+        passing.add("changes")
     return digest_of({key: value for key, value in plain(artefact).items() if key not in passing})

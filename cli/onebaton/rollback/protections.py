@@ -72,7 +72,9 @@ def lock(row: Row, level: int, now: float) -> str:
                 put(root, "STATE", _HOLD)
     if is_pending:
         row.values["state"] = b"%d" % _HOLD
-    how = " and on hold" if is_pending else " against changes" * (level == MANAGE)
+        how = " and on hold"
+    else:
+        how = " against changes" if level == MANAGE else ""
     return f"{row} is locked{how}; once it is corrected: `{_COMMANDS[row.table]} unlock {row.id}`"
 
 

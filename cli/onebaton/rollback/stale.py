@@ -38,7 +38,8 @@ def list_resources(row: Row) -> Iterator[str]:
     elif row.table == "image_pool":
         image = row.xml
         yield f"volume {image.findtext('SOURCE')} of {image.findtext('SIZE')} MiB"
-        yield from ["persistent"] * (image.findtext("PERSISTENT") == "1")
+        if image.findtext("PERSISTENT") == "1":
+            yield "persistent"
         yield from (f"used by VM {vm.text}" for vm in image.iterfind("VMS/ID"))
         yield from (f"snapshot {one.text}" for one in image.iterfind("SNAPSHOTS/SNAPSHOT/ID"))
         yield from (f"increment {one.text}" for one in image.iterfind("BACKUP_INCREMENTS/*/ID"))
@@ -62,7 +63,7 @@ def _list_vm_resources(row: Row) -> Iterator[str]:
     yield from (f"snapshot {one.text}" for one in vm.iterfind("TEMPLATE/SNAPSHOT/SNAPSHOT_ID"))
     for disk in vm.iterfind("SNAPSHOTS"):
         for snapshot in disk.iterfind("SNAPSHOT"):
-            active = "active " * (snapshot.findtext("ACTIVE") == "YES")
+            active = "active " if snapshot.findtext("ACTIVE") == "YES" else ""
             yield f"{active}snapshot {snapshot.findtext('ID')} of disk {disk.findtext('DISK_ID')}"
 
 

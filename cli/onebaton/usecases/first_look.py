@@ -30,10 +30,8 @@ class FirstLook:
     def is_current(self, valid_s: float, despite: Sequence[str] = ()) -> bool:
         """Whether it is recent, and no hook and no other kind of step has run since."""
         context = self.change.context
-        hooks, is_recent = (
-            context.config.stages.hooks,
-            context.clock.monotonic() - self.at < valid_s,
-        )
+        hooks = context.config.stages.hooks
+        is_recent = context.clock.monotonic() - self.at < valid_s
         kinds = {step.step_id.partition(":")[0] for step in self.change.recorder.steps}
         return is_recent and not (kinds - {*despite} or hooks.before or hooks.after)
 
@@ -67,7 +65,7 @@ def _refuse_additions(
     if added:
         raise RefusedError(
             "the old servers have changed during the rollout, and the new nodes lack that",
-            details=[f"{found}{f': {found.problem}' * bool(found.problem)}" for found in added],
+            details=[f"{one}: {one.problem}" if one.problem else str(one) for one in added],
             resolution="The old generation still serves. Put a file into inventory.carried, then: "
             f"{change.resume_command}. For a package or a baked file, run `onebaton abort`, update "
             "inventory.baked, and bake again. To do without them: "

@@ -44,7 +44,7 @@ def compare_repository(context: Context, target: Target, world: World, plan: Pla
     revisions, image = target.compare(world), target.image
     nodes = [member.node for member in world.members if member.node is not None]
     if revisions.is_committed:
-        return Differences(follow_ups=(_LATER,) * revisions.is_superseded)
+        return Differences(follow_ups=(_LATER,) if revisions.is_superseded else ())
     check_against_image(context, image)
     warnings, refusals, follow_ups = [], [], []
     if (unbaked := find_unbaked(context, target)) is not None:

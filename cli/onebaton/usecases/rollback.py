@@ -57,7 +57,12 @@ def roll_back(
     context: Context, *, discard: bool = False, reviewed: RollbackGuard | None = None
 ) -> ReportView:
     """A ``reviewed`` rollback is not confirmed, and never discards a write."""
-    command = "rollout" if reviewed else "rollback" + " --discard-writes" * discard
+    if reviewed:
+        command = "rollout"
+    elif discard:
+        command = "rollback --discard-writes"
+    else:
+        command = "rollback"
     confirm = (lambda _question, _word: None) if reviewed else context.confirm
     context.platform.check()
     has_drivers = any(kept.command == command for kept in context.courier.list_kept())

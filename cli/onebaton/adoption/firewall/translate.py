@@ -59,7 +59,7 @@ def find_firewall(scan: Scan) -> Item | None:
     except (ValueError, LookupError, TypeError) as error:
         remedy = "write inventory.declared.firewall yourself, or drop it to open all these ports"
         return replace(item, fate="dropped", doubt=f"it cannot be translated ({error}): {remedy}")
-    doubt = f"rules with {name_some(skipped, 6)} are not taken over" * bool(skipped)
+    doubt = f"rules with {name_some(skipped, 6)} are not taken over" if skipped else ""
     if entries == ["all"]:
         return replace(item, fate="dropped", doubt=f"{doubt}, so all are open") if doubt else None
     # The old machine needs Raft's ports, and its programs all that its loopback offers.
@@ -119,8 +119,10 @@ class _Filter:
     def list_skipped(self) -> list[str]:
         own, far = int(IPv4Address(self.scan.address)), int(IPv4Address("203.0.113.1"))
         outgoing = self._make_packet(own, far, "tcp", _CLIENT_PORT, self._find_interface(far))
-        is_open = self.ruleset.accepts(outgoing, ["output"])
-        return sorted(self.ruleset.skipped) + ["outgoing traffic"] * (not is_open)
+        skipped = sorted(self.ruleset.skipped)
+        if not self.ruleset.accepts(outgoing, ["output"]):
+            skipped.append("outgoing traffic")
+        return skipped
 
     def _accepts(self, source: int, protocol: str, port: int) -> bool:
         # No client has such an address, so rules against forged ones do not split the sources.

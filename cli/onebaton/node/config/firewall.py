@@ -31,8 +31,8 @@ def _require_ssh(ssh: Ssh, target: SshTarget, rules: Sequence[Allowance], port: 
     client = shell.read_pairs(shown.stdout)["client"].partition(" ")[0]
     sources = (r.source for r in rules if r.protocol == "all" or r.names_tcp_port(port))
     if not any(not client or ip_address(client) in source for source in sources):
+        entry = f"{port}/tcp from {client}" if client else f"{port}/tcp"
         raise ConfigError(
             f"inventory.declared.firewall would lock onebaton out of {target.name}",
-            resolution=f'Add "{port}/tcp{f" from {client}" * bool(client)}", then run the same '
-            "command again.",
+            resolution=f'Add "{entry}", then run the same command again.',
         )

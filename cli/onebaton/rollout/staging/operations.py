@@ -42,7 +42,8 @@ class WaitForOperations(LeaderChangeStep):
             rest_s = self._quiet_until - self.ctx.clock.monotonic()
             guard.may_interrupt = is_approved or (rest_s <= 0 and allowed_s is not None)
             running = guard.describe_awaited(route.world, successor)
-            running = running or guard.postponed_for * (rest_s <= 0)
+            if not running and rest_s <= 0:
+                running = guard.postponed_for
             if not running or guard.may_interrupt:
                 break
             if self.runner.stop.is_set():

@@ -84,4 +84,6 @@ def hide_minus(changes: str) -> str:
 
 
 def append(text: str, lines: str) -> str:
-    return text + "\n" * (text[-1:] not in ("", "\n")) + f"{lines}\n"
+    if text and not text.endswith("\n"):
+        text += "\n"
+    return f"{text}{lines}\n"

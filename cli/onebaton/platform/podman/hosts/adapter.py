@@ -250,7 +250,7 @@ class HostedPodmanPlatform(PodmanPlatform):
     def _verify(self, desired: Sequence[NodeSpec], todo: Difference) -> None:
         super()._verify(desired, todo)
         is_gone = self.router is not None and not desired
-        self._images.prune(self.settings.hosts, discarded="*" * is_gone)
+        self._images.prune(self.settings.hosts, discarded="*" if is_gone else "")
         if self.router is not None and desired:
             require_route(self.router, self.network.subnet, (desired[0].address, self.api_port))
 

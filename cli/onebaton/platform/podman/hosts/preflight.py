@@ -139,8 +139,10 @@ class Preflight:
     def _check_disk(self) -> Iterator[Finding]:
         facts = self.facts
         nodes_mib = self.added * LEAST_DISK_GIB * 1024
-        needs = [(facts.storage, facts.storage_mib, nodes_mib + ARCHIVE_MIB * facts.has_one_disk)]
-        if not facts.has_one_disk:
+        if facts.has_one_disk:
+            needs = [(facts.storage, facts.storage_mib, nodes_mib + ARCHIVE_MIB)]
+        else:
+            needs = [(facts.storage, facts.storage_mib, nodes_mib)]
             needs.append(("/var/tmp", facts.temporary_mib, ARCHIVE_MIB))  # noqa: S108 - only measured
         for path, free_mib, needed_mib in needs:
             if free_mib < needed_mib:

@@ -105,7 +105,7 @@ def survey_host(
     script = shell.script(
         "platform/podman/hosts/survey.sh",
         directories="\n".join(directories),
-        tools="arping sysctl" + " nft" * has_router,
+        tools="arping sysctl nft" if has_router else "arping sysctl",
     )
     done = ssh.run(target_of(host), script, timeout_s=TIMEOUT_S, what="examining the host")
     return parse_or_raise(host, lambda: parse_facts(done.stdout, directories))
