@@ -89,14 +89,14 @@ from onebaton.zone.divergence import DivergenceCheck
 from onebaton.zone.probe import Probe
 from onebaton.zone.service_probe import ServiceProbe
 from onebaton.zone.services import ServiceClient
-from onebaton.zone.settle import ELECTION_TIMEOUTS, SILENCE_S, Settler
+from onebaton.zone.settle import ELECTION_TIMEOUTS, SILENCE_S, ObservationRetry
 
 if TYPE_CHECKING:
     from onebaton.adoption.inventory import Inventory
     from onebaton.cloud.guard import Cloud
     from onebaton.hypervisors.ports import HostMachines, HostPool
     from onebaton.node.config.overlay.in_effect import NodeOverlays
-    from onebaton.operations.handover.courier import Courier, Run
+    from onebaton.operations.handover.driver_results import DriverResults, Run
     from onebaton.operations.handover.ports import Drivers
     from onebaton.operations.ports import Operations
     from onebaton.renewal.adapter import SecretFiles
@@ -258,10 +258,10 @@ class Context(contextlib.ExitStack):
         return DivergenceCheck(self.frontends.raft)
 
     @cached_property
-    def settler(self) -> Settler:
+    def observation_retry(self) -> ObservationRetry:
         factor, timeout_s = self.config.deadline_factor, self.config.oned.election_timeout_ms / 1000
         election_s = ELECTION_TIMEOUTS * timeout_s * factor
-        return Settler(self.clock, self.reporter, SILENCE_S * factor, election_s)
+        return ObservationRetry(self.clock, self.reporter, SILENCE_S * factor, election_s)
 
     @contextlib.contextmanager
     def open_probe(self, *, start: bool = True) -> Iterator[ServerProbe | None]:
@@ -310,10 +310,10 @@ class Context(contextlib.ExitStack):
         return SshDrivers(self.ssh, self.config, self.reporter, self.clock)
 
     @cached_property
-    def courier(self) -> "Courier":
-        from onebaton.operations.handover.courier import Courier
+    def driver_results(self) -> "DriverResults":
+        from onebaton.operations.handover.driver_results import DriverResults
 
-        return Courier(
+        return DriverResults(
             self.drivers,
             self.operations,
             self.mover,
@@ -589,7 +589,7 @@ class Context(contextlib.ExitStack):
 
     def _clear_for_removal(self, nodes: Sequence[Node]) -> None:
         if not self.removal.gives_up_all and self.config.clone is None:
-            self.courier.clear_for_removal(nodes)
+            self.driver_results.clear_for_removal(nodes)
         self.removal.clear(nodes)
         self._require_lock()
         for check in self.removal_checks:

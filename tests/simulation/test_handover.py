@@ -17,7 +17,7 @@ from tests.simulation.test_operations import CHANGES, begin_at, each_change, mak
 
 from onebaton.errors import DeadlineError, RefusedError, StepFailedError
 from onebaton.notes import open_notes
-from onebaton.operations.handover.courier import StillRunningError
+from onebaton.operations.handover.driver_results import StillRunningError
 
 HOURS, STILL_RUNNING = 7200.0, 75
 each_command = pytest.mark.parametrize(

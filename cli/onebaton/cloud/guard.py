@@ -25,7 +25,7 @@ from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.observed import served_cutover, stage_of
 from onebaton.rollout.recorder import RunRecorder
 from onebaton.rollout.situation import Situation
-from onebaton.rollout.stages import Itinerary
+from onebaton.rollout.stages import StagedPlan
 from onebaton.rollout.steps.provision import Destroy, Provision, Seed
 from onebaton.rollout.steps.step import StepContext, inventory_sources, leader_of
 from onebaton.state.store import Note
@@ -111,23 +111,23 @@ class CloudGuard:
     #: When each node was last updated and compared.
     _compared: dict[SshTarget, float] = field(default_factory=dict)
 
-    def compare_new_nodes(self, desired: DesiredState, itinerary: Itinerary) -> bool:
+    def compare_new_nodes(self, desired: DesiredState, staged: StagedPlan) -> bool:
         """Those that this run has not compared yet; returns whether there were any."""
-        if nodes := self._list_new(desired, itinerary, since=-math.inf):
-            self._require_like_leader(desired, itinerary.world, nodes)
+        if nodes := self._list_new(desired, staged, since=-math.inf):
+            self._require_like_leader(desired, staged.world, nodes)
         return bool(nodes)
 
-    def update_nodes(self, desired: DesiredState, itinerary: Itinerary) -> None:
+    def update_nodes(self, desired: DesiredState, staged: StagedPlan) -> None:
         """Right before the leader changes: update and compare the new nodes again."""
         since = self.ctx.clock.monotonic() - FRESH_S
-        if nodes := self._list_new(desired, itinerary, since=since):
-            self._require_like_leader(desired, itinerary.world, nodes)
+        if nodes := self._list_new(desired, staged, since=since):
+            self._require_like_leader(desired, staged.world, nodes)
 
     def _list_new(
-        self, desired: DesiredState, itinerary: Itinerary, *, since: float
+        self, desired: DesiredState, staged: StagedPlan, *, since: float
     ) -> list[SshTarget]:
         """The seeded nodes that can be compared with the leader, and were not since that time."""
-        steps, world = itinerary.plan.steps, itinerary.world
+        steps, world = staged.plan.steps, staged.world
         situation = Situation(desired, world)
         if not steps or isinstance(steps[0], Provision | Seed | Destroy):
             return []

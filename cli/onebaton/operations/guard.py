@@ -8,7 +8,7 @@ from onebaton.errors import OnebatonError, RefusedError
 from onebaton.model.node import SshTarget
 from onebaton.model.world import Member, World
 from onebaton.operations.handover import limits
-from onebaton.operations.handover.courier import Courier
+from onebaton.operations.handover.driver_results import DriverResults
 from onebaton.operations.handover.model import Examination
 from onebaton.operations.model import Origin
 from onebaton.operations.ports import Operations
@@ -29,7 +29,7 @@ class DowntimeGuard(OperationGuard):
     """The guard of one run."""
 
     operations: Operations
-    courier: Courier
+    driver_results: DriverResults
     clock: Clock
     reporter: Reporter
     deadline_factor: float
@@ -45,7 +45,7 @@ class DowntimeGuard(OperationGuard):
     _has_seen_operations: bool = field(default=False, init=False)
 
     def deliver(self, world: World) -> None:
-        self.courier.deliver(world)
+        self.driver_results.deliver(world)
 
     def describe_awaited(self, world: World, successor: str) -> str:
         if (leader := world.leader) is None:
@@ -73,7 +73,7 @@ class DowntimeGuard(OperationGuard):
 
     def _examine(self, leader: Member) -> Examination:
         if leader.host not in self._examined:
-            self._examined[leader.host] = self.courier.drivers.examine(leader.host)
+            self._examined[leader.host] = self.driver_results.drivers.examine(leader.host)
         return self._examined[leader.host]
 
     @contextlib.contextmanager
@@ -88,7 +88,7 @@ class DowntimeGuard(OperationGuard):
             until = until or self.clock.monotonic() + LAST_WAIT_S * self.deadline_factor
             has_waited = self._wait(world, successor, until)
             if self._kept is not None:
-                self.courier.drivers.require_kept(self._kept)
+                self.driver_results.drivers.require_kept(self._kept)
             return has_waited
 
         # If these calls fail, timers on the leader do the same.
@@ -99,7 +99,7 @@ class DowntimeGuard(OperationGuard):
             yield look
         except (OnebatonError, KeyboardInterrupt):
             with contextlib.suppress(OnebatonError):
-                self.courier.drivers.cancel(leader.host)
+                self.driver_results.drivers.cancel(leader.host)
             raise
         finally:
             with contextlib.suppress(OnebatonError):
@@ -108,7 +108,7 @@ class DowntimeGuard(OperationGuard):
     def hold_results(self) -> bool:
         if self._kept is None or self._is_held or not self._has_seen_operations:
             return False
-        self.courier.drivers.hold(self._kept)
+        self.driver_results.drivers.hold(self._kept)
         self._is_held = True
         return True
 
@@ -117,7 +117,7 @@ class DowntimeGuard(OperationGuard):
         self._kept, self._is_held, self._has_seen_operations = None, False, False
         try:
             if not self._examine(leader).obstacle:
-                self.courier.keep(leader)
+                self.driver_results.keep(leader)
                 self._kept = leader.host
         except OnebatonError as error:
             self._examined[leader.host] = Examination(error.message)
@@ -128,7 +128,7 @@ class DowntimeGuard(OperationGuard):
     def _cancel_spooler(self, leader: Member) -> None:
         """End the spooler that a failed start, or a killed run, may have left."""
         try:
-            self.courier.drivers.cancel(leader.host)
+            self.driver_results.drivers.cancel(leader.host)
         except OnebatonError as error:
             if not self.may_interrupt:
                 raise RefusedError(

@@ -22,7 +22,7 @@ from onebaton.model.losses import offer_losses
 from onebaton.model.world import World
 from onebaton.operations import rules
 from onebaton.operations.actions import BY_HAND, Action, Call, Verdict, Wait, show_error, undecided
-from onebaton.operations.handover.courier import Courier
+from onebaton.operations.handover.driver_results import DriverResults
 from onebaton.operations.model import BOOTED, Operation, Origin, ServiceOperation, VmOperation
 from onebaton.operations.ports import Operations
 from onebaton.operations.record import Decision, RecoveryRecord
@@ -80,14 +80,14 @@ class Recovery:
     def __init__(
         self,
         operations: Operations,
-        courier: Courier,
+        driver_results: DriverResults,
         ctx: StepContext,
         note: Note[RecoveryRecord],
         world: World,
     ) -> None:
         self._operations, self._ctx, self._note, self._world = operations, ctx, note, world
         self._leader, self._began = leader_of(world), ctx.clock.monotonic()
-        self._courier = courier
+        self._driver_results = driver_results
         record = note.load() or RecoveryRecord()
         self._is_stale = record.is_stale
         # What was undecided is looked at again.
@@ -124,12 +124,12 @@ class Recovery:
     def _without_kept(self, found: Sequence[Operation]) -> list[Operation]:
         """Nothing is done to an operation for which a former leader's driver may yet answer."""
         free = former = [op for op in found if op.origin is not Origin.CURRENT]
-        for kept in self._courier.list_kept():
+        for kept in self._driver_results.list_kept():
             own = [op for op in former if kept.may_have(op)]
             free = [op for op in free if op not in own]
             if not own:
-                self._courier.forget_if_unreachable(kept)
-            elif errors := self._courier.unread.get(kept.id):
+                self._driver_results.forget_if_unreachable(kept)
+            elif errors := self._driver_results.unread.get(kept.id):
                 name = kept.host.name
                 verdict = undecided(
                     f"its driver may still run on {name} ({errors[-1].message})",

@@ -14,7 +14,7 @@ from onebaton.model.world import World
 from onebaton.rollout.plan import Plan
 
 
-class Clearance(Enum):
+class NextAction(Enum):
     """Whether the next step may run; ``OBSERVE_AGAIN`` if the world may have changed."""
 
     GO = "go"
@@ -24,17 +24,17 @@ class Clearance(Enum):
 
 class InterimStep(ABC):
     @abstractmethod
-    def run(self, world: World, plan: Plan) -> Clearance:
+    def run(self, world: World, plan: Plan) -> NextAction:
         """``plan`` has the steps that are left, and is empty after the last."""
 
     def finish_before_pause(self, world: World) -> None:  # noqa: B027 - most steps leave nothing
         """An interim step has stopped the run: do what must not wait for the next one."""
 
 
-def take_interim_steps(steps: Sequence[InterimStep], world: World, plan: Plan) -> Clearance:
+def take_interim_steps(steps: Sequence[InterimStep], world: World, plan: Plan) -> NextAction:
     results = (step.run(world, plan) for step in steps)
-    clearance = next((result for result in results if result is not Clearance.GO), Clearance.GO)
-    if clearance is Clearance.STOP:
+    action = next((result for result in results if result is not NextAction.GO), NextAction.GO)
+    if action is NextAction.STOP:
         for step in steps:
             step.finish_before_pause(world)
-    return clearance
+    return action

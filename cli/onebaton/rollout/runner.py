@@ -22,7 +22,7 @@ from onebaton.errors import (
 )
 from onebaton.model.world import World
 from onebaton.rollout.events import EventStream, Observed, Planned, RunChanged, StepBegun, StepEnded
-from onebaton.rollout.interim import Clearance, InterimStep, take_interim_steps
+from onebaton.rollout.interim import InterimStep, NextAction, take_interim_steps
 from onebaton.rollout.numbers import StepNumbers
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.steps.proof import wait_for_slow_followers
@@ -88,11 +88,11 @@ class Runner:
                     compared, compared_at = plan.steps[0].id, self.ctx.clock.monotonic()
                     if compared_at - begin > FRESH_S:
                         continue
-                clearance = take_interim_steps(() if plan.is_urgent else interim, world, plan)
-            if clearance is Clearance.OBSERVE_AGAIN:
+                action = take_interim_steps(() if plan.is_urgent else interim, world, plan)
+            if action is NextAction.OBSERVE_AGAIN:
                 continue
-            if clearance is Clearance.STOP or not plan.steps:
-                self._announce_end(plan, is_stopped=clearance is Clearance.STOP)
+            if action is NextAction.STOP or not plan.steps:
+                self._announce_end(plan, is_stopped=action is NextAction.STOP)
                 return
             step = plan.steps[0]
             taken += 1

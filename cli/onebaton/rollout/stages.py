@@ -41,8 +41,12 @@ WINDOW_STAGES: tuple[Stage, ...] = ("cut", "handed-over")
 
 
 @dataclass(frozen=True, slots=True)
-class Itinerary:
-    """The rest of a rollout: all ``stages`` of its kind, and in ``remaining`` that of each step."""
+class StagedPlan:
+    """The steps that are left of a rollout, each with its stage.
+
+    :param stages: all stages of a roll, or all of a cut-over.
+    :param remaining: the stage of each step of ``plan``.
+    """
 
     world: World
     plan: Plan
@@ -88,7 +92,7 @@ class Itinerary:
         return text
 
 
-def itinerary(world: World, plan: Plan, build: str) -> Itinerary:
+def assign_stages(world: World, plan: Plan, build: str) -> StagedPlan:
     """Find the stage of each remaining step of ``plan``, a rollout to ``build``."""
     steps, leader, last_cutover = plan.steps, world.leader, world.last_cutover
     node = leader.node if leader is not None else None
@@ -98,7 +102,7 @@ def itinerary(world: World, plan: Plan, build: str) -> Itinerary:
         new_leads and any(_brings_back(step, world) for step in steps[:1])
     ):
         remaining = tuple(_stages_of_swap(world, plan, new_leads=new_leads))
-        return Itinerary(world, plan, ROLL, remaining)
+        return StagedPlan(world, plan, ROLL, remaining)
     works = [_work_of(step, world) for step in steps]
     for stages in (CUT, ROLL):
         change, last = stages[-2:]
@@ -106,11 +110,11 @@ def itinerary(world: World, plan: Plan, build: str) -> Itinerary:
             # All steps after the leader change, even seeds and joins, are the last stage.
             end = len(works) - works[::-1].index(change)
             remaining = _assign(works[:end], stages[:-1]) + (last,) * len(works[end:])
-            return Itinerary(world, plan, stages, remaining)
+            return StagedPlan(world, plan, stages, remaining)
     was_cut = last_cutover is not None and last_cutover.state is not CutoverState.FINAL
     if was_cut and last_cutover is not None and last_cutover.leads_to(build):
-        return Itinerary(world, plan, CUT, (CUT[-1],) * len(works))
-    return Itinerary(world, plan, ROLL, _assign(works, ROLL))
+        return StagedPlan(world, plan, CUT, (CUT[-1],) * len(works))
+    return StagedPlan(world, plan, ROLL, _assign(works, ROLL))
 
 
 def _stages_of_swap(world: World, plan: Plan, *, new_leads: bool) -> Iterator[Stage]:

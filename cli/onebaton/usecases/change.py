@@ -17,7 +17,7 @@ from onebaton.errors import OnebatonError, RefusedError, StepFailedError
 from onebaton.jobs.mover import JobMover
 from onebaton.model.world import World
 from onebaton.operations.guard import DowntimeGuard
-from onebaton.operations.handover.courier import Run, StillRunningError
+from onebaton.operations.handover.driver_results import Run, StillRunningError
 from onebaton.operations.model import Origin
 from onebaton.operations.recovery import StrandedError
 from onebaton.report import kept
@@ -62,7 +62,7 @@ class Change:
         self._stops = StopRequests(context.reporter)
         self._is_reporting = False
         self.state_copy = StateCopy(context)
-        self._courier_run = context.run = Run(
+        self._run = context.run = Run(
             command, self.resume_command, partial(observe, context), lock.require
         )
 
@@ -129,7 +129,7 @@ class Change:
             runner.run([] if probed == "nothing" else [*self._protect_operations(runner)])
 
     def _protect_operations(self, runner: Runner) -> Iterator[InterimStep]:
-        yield DeliverResults(self.context.courier)
+        yield DeliverResults(self.context.driver_results)
         yield RecoverOperations(self.context, runner, self.recovery)
         if isinstance(guard := runner.ctx.guard, DowntimeGuard):
             options, allowed_s = self.context.options, self.context.config.stages.interrupt_after_s
@@ -155,7 +155,7 @@ class Change:
         context, resume = self.context, self.resume_command
         ctx = self._make_locked_context()
         if probed != "nothing" and context.config.clone is None:
-            tools = context.operations, context.courier, ctx.clock, ctx.reporter
+            tools = context.operations, context.driver_results, ctx.clock, ctx.reporter
             ctx = replace(ctx, guard=LockCheckingGuard(*tools, ctx.deadline_factor, lock=self.lock))
         probing = contextlib.nullcontext() if probed == "nothing" else context.open_probe()
         with probing as probe:
@@ -172,7 +172,7 @@ class Change:
                 if probed == "nothing":
                     yield runner
                     return
-                self._courier_run.is_stopped = stop.is_set
+                self._run.is_stopped = stop.is_set
                 try:
                     yield runner
                 except StepFailedError:
@@ -185,7 +185,7 @@ class Change:
         try:
             if (world := observe_once(context)).leader and not world.cutting:
                 self._move_jobs(world)
-                world = observe_once(context) if context.courier.finish(world) else world
+                world = observe_once(context) if context.driver_results.finish(world) else world
                 self.recovery.run(runner.ctx, world, is_stopped=runner.stop.is_set)
         except OnebatonError as error:
             context.reporter.warn(f"operations may be left: {error.message}")
@@ -195,7 +195,7 @@ class Change:
         ctx = self._make_locked_context()
         with self.reporting_failure():
             self._move_jobs(world)
-            if self.context.courier.finish(world):
+            if self.context.driver_results.finish(world):
                 world = observe(self.context)
             self.recovery.run(ctx, world, origins)
 

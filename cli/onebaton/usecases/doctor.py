@@ -144,7 +144,7 @@ def _find_stranded(context: Context, world: World) -> tuple[str, ...] | Unknown:
         found = context.operations.survey(leader_of(world))
     except OnebatonError as error:
         return Unknown(error.message)
-    found = context.courier.without_kept(found)
+    found = context.driver_results.without_kept(found)
     return tuple(str(op) for op in found if op.origin in (Origin.FORMER, Origin.OLD))
 
 

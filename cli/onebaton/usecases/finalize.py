@@ -39,7 +39,7 @@ def finalize(context: Context) -> ReportView:
                 else "there was no cut-over"
             )
             return change.report(f"zone {zone} keeps no old generation", nothing=(why,))
-        context.courier.finish(world)
+        context.driver_results.finish(world)
         change.verify_cloud()
         change.take_steps(decide)
         notes = (*describe_foreign_machines(world), *_describe_hosts(context, world))

@@ -103,7 +103,7 @@ class HostRun:
             self.park(switchover.leader)
             world = None
         # A former leader's drivers need the scripts and the libvirt that the hosts have now.
-        if context.courier.finish(world):
+        if context.driver_results.finish(world):
             world = None
         world = world or observe(context)
         upgrade = observe_hosts(

@@ -43,14 +43,19 @@ class RecoveryRun:
         if context.config.clone is not None or leader is None or leader.raft is None:
             return False
         self._record_deliveries(ctx)
-        spools = ((k.id, k.id in context.courier.unread) for k in context.courier.list_kept())
+        spools = (
+            (k.id, k.id in context.driver_results.unread)
+            for k in context.driver_results.list_kept()
+        )
         tenure = leader.server.name, leader.raft.term, *spools
         if world.cutting or tenure in self._done:
             return False
         # The files come first: an operation that is repeated may need them.
         self._gather_files(ctx, world)
         started_at, begin = ctx.clock.now(), ctx.clock.monotonic()
-        recovery = Recovery(context.operations, context.courier, ctx, context.notes.recovery, world)
+        recovery = Recovery(
+            context.operations, context.driver_results, ctx, context.notes.recovery, world
+        )
         earlier, self._decisions = self._decisions, recovery.run(origins, is_stopped)
         self._left = name_some(recovery.left, 5)
         self._done.add(tenure)
@@ -73,7 +78,7 @@ class RecoveryRun:
             changes.clear()
 
     def _record_deliveries(self, ctx: StepContext) -> None:
-        if count := len(self.context.courier.notes) - self._reported:
+        if count := len(self.context.driver_results.notes) - self._reported:
             what, proved = "deliver the former leader's results", plural(count, "result")
             row = StepRow(DELIVERY_ID, what, ctx.clock.now(), 0.0, "done", proved)
             self.recorder.steps.append(row)
@@ -82,7 +87,7 @@ class RecoveryRun:
     @property
     def notes(self) -> tuple[str, ...]:
         """For the report: what concerns local files, every decision, and what was not touched."""
-        notes = [*self.context.mover.warnings, *self.context.courier.notes]
+        notes = [*self.context.mover.warnings, *self.context.driver_results.notes]
         notes += [decision.note for decision in self._decisions]
         if self._left:
             command = self.context.options.command_line("recover")

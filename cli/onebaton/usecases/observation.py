@@ -67,7 +67,7 @@ def _extend_lock(context: Context, world: World) -> None:
 
 
 def _conclude(context: Context, once: Callable[[], World]) -> World:
-    settled = partial(context.settler.settle, once, _is_urgent)
+    settled = partial(context.observation_retry.settle, once, _is_urgent)
     return context.divergence.observe(settled, _is_urgent)
 
 

@@ -8,7 +8,7 @@ from onebaton.model.world import World
 from onebaton.operations.guard import DowntimeGuard
 from onebaton.options import SHARED_OPTIONS, Options
 from onebaton.rollback.step import RollBack
-from onebaton.rollout.interim import Clearance, InterimStep
+from onebaton.rollout.interim import InterimStep, NextAction
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.runner import Runner
 from onebaton.rollout.staging.operations import QUIET_S
@@ -33,14 +33,14 @@ class OperationWait(InterimStep):
     _since: float | None = None
     _has_waited: bool = False
 
-    def run(self, world: World, plan: Plan) -> Clearance:
+    def run(self, world: World, plan: Plan) -> NextAction:
         """Raises RefusedError if they do not end in time."""
         guard, clock, reporter = self.guard, self.runner.ctx.clock, self.runner.ctx.reporter
         postponed_for, guard.postponed_for = guard.postponed_for, ""
         has_waited, self._has_waited = self._has_waited, False
         guard.may_interrupt |= self.allowed_s == 0
         if has_waited or guard.may_interrupt or not (postponed_for or _stops_leader(world, plan)):
-            return Clearance.GO
+            return NextAction.GO
         if self._since is None:
             self._since = clock.monotonic()
         limit_s, interrupting = self.allowed_s or QUIET_S, self._offer_interruption(plan)
@@ -65,7 +65,7 @@ class OperationWait(InterimStep):
             clock.sleep(POLL_S)
             running = guard.describe_awaited(world, successor)
         is_fresh = not self._has_waited and not self.runner.stop.is_set()
-        return Clearance.GO if is_fresh else Clearance.OBSERVE_AGAIN
+        return NextAction.GO if is_fresh else NextAction.OBSERVE_AGAIN
 
     def _offer_interruption(self, plan: Plan) -> str:
         """A reviewed rollback and a hypervisor's switchover run in commands without the flag."""

@@ -33,7 +33,7 @@ from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.numbers import StepNumbers
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.situation import Situation
-from onebaton.rollout.stages import WINDOW_STAGES, Itinerary, itinerary
+from onebaton.rollout.stages import WINDOW_STAGES, StagedPlan, assign_stages
 from onebaton.rollout.steps.step import leader_of
 from onebaton.state.secrets import resolve, withhold_secret_env
 from onebaton.usecases.doctor import collect_inputs
@@ -94,8 +94,8 @@ class Decision:
         return [text] if text else []
 
     @property
-    def route(self) -> Itinerary:
-        return itinerary(self.world, self.plan, self.desired.build)
+    def staged(self) -> StagedPlan:
+        return assign_stages(self.world, self.plan, self.desired.build)
 
     @property
     def leader_change(self) -> int | None:
@@ -191,7 +191,7 @@ def _plan_steps(context: Context, target: Target, world: World) -> Decision:
     differences = compare_repository(context, target, world, plan)
     durations = read_durations(context, desired.cut.rehearsal)
     decision = Decision(desired, world, plan, None, differences=differences, durations=durations)
-    if decision.route.must_continue or target.compare(world).is_committed:
+    if decision.staged.must_continue or target.compare(world).is_committed:
         return decision
     effects = judge_trials(context, Situation(desired, world))
     return replace(decision, effects=effects, renewal=plan_renewal(context, world))

@@ -19,7 +19,9 @@ def recover_operations(
     """``use`` and ``discard`` name versions of disks and images that are set aside."""
     require_no_clone(context, "the hypervisors")
     context.platform.check()
-    found = context.courier.without_kept(context.operations.survey(leader_of(observe(context))))
+    found = context.driver_results.without_kept(
+        context.operations.survey(leader_of(observe(context)))
+    )
     origins = [Origin.FORMER]
     if old := [operation for operation in found if operation.origin is Origin.OLD]:
         for operation in old:

@@ -126,7 +126,7 @@ def confirm_plan(
 ) -> Decision:
     """Show the plan and ask, unless its next step must not wait; ask again if it has changed."""
     desired = decision.desired
-    while decision.whole_plan.steps and not decision.route.must_continue:
+    while decision.whole_plan.steps and not decision.staged.must_continue:
         context.reporter.progress("")
         show(decision.describe())
         context.confirm("carry out this plan", "")

@@ -65,7 +65,7 @@ def roll_back(
         command = "rollback"
     confirm = (lambda _question, _word: None) if reviewed else context.confirm
     context.platform.check()
-    has_drivers = any(kept.command == command for kept in context.courier.list_kept())
+    has_drivers = any(kept.command == command for kept in context.driver_results.list_kept())
     is_unfinished = has_drivers or Records(context.store).is_rolling_back
     if is_unfinished and context.notes.cutover.load() is None:
         with begin_change(context, command) as change:

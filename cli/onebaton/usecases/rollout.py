@@ -28,9 +28,9 @@ from onebaton.rollout.staging.soak import SoakZone
 from onebaton.rollout.staging.state import Staging
 from onebaton.usecases.change import Change, begin_change
 from onebaton.usecases.driver_sync import follow_up_drivers
-from onebaton.usecases.first_look import FirstLook
 from onebaton.usecases.fsck import repair_after_migration
 from onebaton.usecases.host_run import HostRun
+from onebaton.usecases.initial_checks import InitialChecks
 from onebaton.usecases.losses import suggesting_settings
 from onebaton.usecases.observation import observe
 from onebaton.usecases.operation_steps import DeliverResults, RecoverOperations
@@ -128,13 +128,13 @@ def approve_and_resume(
 
 def _may_wait(decision: Decision) -> bool:
     """Once the leader is changing, the zone is completed before any hypervisor is examined."""
-    route = decision.route
-    return not route.must_continue and (decision.leader_change is not None or not route.remaining)
+    staged = decision.staged
+    return not staged.must_continue and (decision.leader_change is not None or not staged.remaining)
 
 
 def _require_stage(context: Context, decision: Decision) -> None:
     until = context.options.until
-    stages = decision.route.stages
+    stages = decision.staged.stages
     if until is not None and until not in stages:
         kind = "a cut-over" if "cut" in stages else "a roll"
         raise UsageError(
@@ -154,7 +154,7 @@ class Rollout:
         self._change, self._decision, self._guard = change, decision, guard
         self._context = context = change.context
         self._image = image = decision.desired.image
-        self._build, self._is_cut_over = decision.desired.build, "cut" in decision.route.stages
+        self._build, self._is_cut_over = decision.desired.build, "cut" in decision.staged.stages
         verb = "cut over" if self._is_cut_over else "rolled"
         self._title = f"zone {context.config.zone.name} {verb} to {image.version}"
         self._cut = CutReport(
@@ -167,7 +167,7 @@ class Rollout:
         self._trials = LastTrials(context, decision.desired, change.resume_command)
         self._driver_notes: tuple[str, ...] = ()
         self._hosts = HostRun(change)
-        self._first = FirstLook(change, decision, examined_at, self._record.lacking)
+        self._initial = InitialChecks(change, decision, examined_at, self._record.lacking)
         self._hooks = StageHooks(
             change.run,
             decision.desired,
@@ -245,18 +245,18 @@ class Rollout:
         )
         finish_command = replace(options, until=None).command_line("rollout")
         return (
-            DeliverResults(context.courier),
+            DeliverResults(context.driver_results),
             RecoverOperations(context, runner, change.recovery, is_early=True),
-            CheckCloud(staging, self._first, self._hosts),
+            CheckCloud(staging, self._initial, self._hosts),
             EndStage(staging),
             PauseAfterStage(staging, options.until, self._numbers, finish_command),
             SoakZone(staging),
             BeginStage(staging),
             RestartChangedNodes(staging, change),
             # Only right before the leader changes:
-            UpgradeHypervisors(staging, self._first, self._hosts, self._guard.hosts),
+            UpgradeHypervisors(staging, self._initial, self._hosts, self._guard.hosts),
             WaitForOperations(staging),
-            UpdateNewNodes(staging, self._first, self._trials),
+            UpdateNewNodes(staging, self._initial, self._trials),
         )
 
     def repair_database(self) -> None:

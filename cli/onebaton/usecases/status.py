@@ -40,8 +40,8 @@ def _read_status(context: Context, rollback: RollbackNotes) -> StatusView:
     view = replace(
         view, problems=(*view.problems, *hosts), notes=(*view.notes, *rollback.read(world))
     )
-    if rows := (*context.courier.describe(),):
-        command = context.options.command_line(context.courier.list_kept()[-1].command)
+    if rows := (*context.driver_results.describe(),):
+        command = context.options.command_line(context.driver_results.list_kept()[-1].command)
         notes = [f"on the former leader {r.machine}: {r.subject}: {r.state}" for r in rows]
         notes.append(f"to deliver the results of these operations: {command}")
         view = replace(view, operations=rows, notes=(*view.notes, *notes))

@@ -46,8 +46,8 @@ def find_doubts(world: World) -> Iterator[tuple[str, str]]:
 
 
 @dataclass(slots=True)
-class Settler:
-    """Settles the observations of one run.
+class ObservationRetry:
+    """Repeats the observations of one run until they are conclusive.
 
     :param silence_s: how long a doubt is waited for.
     :param election_s: the same for an election.

@@ -12,7 +12,7 @@ from tests.fakes.reporter import ListReporter
 from onebaton.errors import InterruptedRunError, RefusedError, StepFailedError
 from onebaton.model.zone import Quorum
 from onebaton.rollout.events import EventStream, Observed, StepEnded
-from onebaton.rollout.interim import Clearance, InterimStep
+from onebaton.rollout.interim import InterimStep, NextAction
 from onebaton.rollout.plan import Plan, Transition
 from onebaton.rollout.runner import Runner
 from onebaton.rollout.steps.step import Step
@@ -212,7 +212,9 @@ def test_a_second_interrupt_stops_within_a_step(tmp_path):
 
 def test_what_is_asked_before_a_step_decides_and_the_world_is_observed_again(tmp_path):
     world = Letters(["a", "b"])
-    asked = iter([Clearance.OBSERVE_AGAIN, Clearance.GO, Clearance.OBSERVE_AGAIN, Clearance.STOP])
+    asked = iter(
+        [NextAction.OBSERVE_AGAIN, NextAction.GO, NextAction.OBSERVE_AGAIN, NextAction.STOP]
+    )
     one = runner(tmp_path, world)
     one.run([Asking(lambda _world, _plan: next(asked))])
     assert [t.step_id for t in heard(one, StepEnded)] == ["destroy:a"]
@@ -226,8 +228,8 @@ def test_a_world_that_changed_while_it_was_waited_stops_the_run(tmp_path):
     def wait(_world, plan):
         if len(plan) == 1 and "x" not in world.letters:
             world.letters.append("x")
-            return Clearance.OBSERVE_AGAIN
-        return Clearance.GO
+            return NextAction.OBSERVE_AGAIN
+        return NextAction.GO
 
     with pytest.raises(RefusedError, match="not as the last step should have left it"):
         runner(tmp_path, world).run([Asking(wait)])

@@ -16,7 +16,7 @@ from onebaton.model.world import Health, Member, World
 from onebaton.model.zone import Quorum, RaftState, RaftStatus, Server, Zone
 from onebaton.planner import plan_roll
 from onebaton.rollout.plan import Plan, Transition
-from onebaton.rollout.stages import CUT, ROLL, itinerary
+from onebaton.rollout.stages import CUT, ROLL, assign_stages
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.join import Join, ResetElectionTimeout, Restart
 from onebaton.rollout.steps.provision import Destroy, Provision, Seed
@@ -97,12 +97,12 @@ PLAIN: list[tuple[Step, Stage]] = [
     ids=["surge", "one by one", "cut-over", "plain way"],
 )
 def test_each_step_has_its_stage_whatever_was_done_before_it(steps, stages):
-    assert itinerary(WORLD, plan(*(a for a, _ in steps)), IMAGE.digest).stages is stages
+    assert assign_stages(WORLD, plan(*(a for a, _ in steps)), IMAGE.digest).stages is stages
     # Once the change of leadership is over the plan does not show it: see below.
     last = 1 + max(n for n, (a, _) in enumerate(steps) if isinstance(a, CutOver | HandOver))
     for begin in range(last):
         rest = steps[begin:]
-        found = itinerary(WORLD, plan(*(a for a, _ in rest)), IMAGE.digest)
+        found = assign_stages(WORLD, plan(*(a for a, _ in rest)), IMAGE.digest)
         assert list(found.remaining) == [stage for _, stage in rest]
         assert found.over == stages[: stages.index(rest[0][1])]
 
@@ -112,7 +112,7 @@ def test_a_swap_waits_before_and_after_its_followers_and_never_while_one_is_down
     stages = []
     while left := plan_roll(lab.desired, lab.observe()):
         world = lab.observe()
-        found = itinerary(world, left, lab.desired.image.digest)
+        found = assign_stages(world, left, lab.desired.image.digest)
         assert found.stages is ROLL
         assert len(found.remaining) == len(left)
         waits = not found.must_continue
@@ -149,16 +149,16 @@ def test_after_a_cut_all_that_is_left_are_joins(phase):
         began_at=1.0,
     )
     world = replace(WORLD, last_cutover=last_cutover)
-    found = itinerary(world, plan(SEED, join("z-b2")), IMAGE.digest)
+    found = assign_stages(world, plan(SEED, join("z-b2")), IMAGE.digest)
     if phase is CutoverPhase.FINAL:
         assert found.remaining == ("provisioned", "joined")
         return
     assert found.remaining == ("joined", "joined")
     assert found.stages is CUT
     # Of another image it is an ordinary roll.
-    assert itinerary(world, plan(SEED, join("z-b2")), "sha256:other").stages is ROLL
+    assert assign_stages(world, plan(SEED, join("z-b2")), "sha256:other").stages is ROLL
 
 
 def test_a_plan_of_nothing_has_every_stage_behind_it():
-    found = itinerary(WORLD, plan(), IMAGE.digest)
+    found = assign_stages(WORLD, plan(), IMAGE.digest)
     assert (found.remaining, found.over) == ((), ROLL)

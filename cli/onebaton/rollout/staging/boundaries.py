@@ -9,26 +9,26 @@ from onebaton.errors import (
     RefusedError,
 )
 from onebaton.rollout.events import Paused
-from onebaton.rollout.interim import Clearance
+from onebaton.rollout.interim import NextAction
 from onebaton.rollout.numbers import StepNumbers
 from onebaton.rollout.plan import Plan
-from onebaton.rollout.stages import CUT, WINDOW_STAGES, Itinerary
+from onebaton.rollout.stages import CUT, WINDOW_STAGES, StagedPlan
 from onebaton.rollout.staging.state import StageStep
 from onebaton.util.plural import plural
 from onebaton.views import StageRow
 
 
 class EndStage(StageStep):
-    def take(self, route: Itinerary) -> Clearance:
-        has_run_hook = any(self._leave(stage, route) for stage in route.over)
-        return Clearance.OBSERVE_AGAIN if has_run_hook else Clearance.GO
+    def take(self, staged: StagedPlan) -> NextAction:
+        has_run_hook = any(self._leave(stage, staged) for stage in staged.over)
+        return NextAction.OBSERVE_AGAIN if has_run_hook else NextAction.GO
 
-    def _leave(self, stage: Stage, route: Itinerary) -> bool:
+    def _leave(self, stage: Stage, staged: StagedPlan) -> bool:
         """Run the hook after a stage, and report its end; ``True`` if a hook was run."""
         progress = self.staging.progress
         if not progress.has_entered(stage) or stage in progress.ended:
             return False
-        text = f"the stage {stage} is over; {route.describe_wait()}"
+        text = f"the stage {stage} is over; {staged.describe_wait()}"
         self.ctx.reporter.detail(text)
         self.staging.hooks.run_hook("after", stage)
         self.staging.note.save(replace(progress, ended=(*progress.ended, stage)))
@@ -45,38 +45,38 @@ class PauseAfterStage(StageStep):
     numbers: StepNumbers
     finish_command: str
 
-    def take(self, route: Itinerary) -> Clearance:
-        if not route.remaining or self.until not in route.over:
-            return Clearance.GO
+    def take(self, staged: StagedPlan) -> NextAction:
+        if not staged.remaining or self.until not in staged.over:
+            return NextAction.GO
         left = plural(self.numbers.count_left(), "step is", "steps are")
         text = f"stopped after the stage {self.until}, as asked: {left} left"
         self.runner.events.emit(
-            Paused("stopped", self.finish_command, (text, route.describe_wait()))
+            Paused("stopped", self.finish_command, (text, staged.describe_wait()))
         )
-        return Clearance.STOP
+        return NextAction.STOP
 
 
 class BeginStage(StageStep):
     """Raises RefusedError if a hook refuses, or no window is open."""
 
-    def take(self, route: Itinerary) -> Clearance:
-        if not route.remaining:
-            return Clearance.GO
-        stage, plan = route.remaining[0], route.plan
-        is_begun = self.staging.progress.is_resuming(stage, route.step_ids)
-        if not is_begun and self._needs_approval(stage, route):
-            return self.staging.pause_for_approval(stage, route)
+    def take(self, staged: StagedPlan) -> NextAction:
+        if not staged.remaining:
+            return NextAction.GO
+        stage, plan = staged.remaining[0], staged.plan
+        is_begun = self.staging.progress.is_resuming(stage, staged.step_ids)
+        if not is_begun and self._needs_approval(stage, staged):
+            return self.staging.pause_for_approval(stage, staged)
         changes_leader = plan.steps[0].stage in WINDOW_STAGES
         if changes_leader or (stage in WINDOW_STAGES and not is_begun):
             self._require_window(stage, plan)
         if not is_begun:
-            self._begin(stage, route)
+            self._begin(stage, staged)
             if stage in self.staging.settings.hooks.before:
                 # The world may have changed while the hook ran.
-                return Clearance.OBSERVE_AGAIN
-        return Clearance.GO
+                return NextAction.OBSERVE_AGAIN
+        return NextAction.GO
 
-    def _begin(self, stage: Stage, route: Itinerary) -> None:
+    def _begin(self, stage: Stage, staged: StagedPlan) -> None:
         self.staging.hooks.run_hook("before", stage)
         progress, now = self.staging.progress, self.ctx.clock.now()
         approval = progress.approval
@@ -84,25 +84,25 @@ class BeginStage(StageStep):
             text = f"{stage} was approved by {approval.by}"
             self.ctx.reporter.note(text)
             self.runner.events.emit(StageRow(approval.at, stage, "approved", text))
-        self.staging.note.save(progress.entering(stage, now, route.step_ids))
+        self.staging.note.save(progress.entering(stage, now, staged.step_ids))
         self.runner.events.emit(StageRow(now, stage, "entered", f"the stage {stage} begins"))
 
-    def _needs_approval(self, stage: Stage, route: Itinerary) -> bool:
+    def _needs_approval(self, stage: Stage, staged: StagedPlan) -> bool:
         """Whether an approval is required, and none was given for exactly the steps left now."""
         progress = self.staging.progress
         # An earlier stage may have been skipped, because an election happened by itself: if it
         # needed an approval, that is asked for now.
-        passed = route.stages[: route.stages.index(stage)]
+        passed = staged.stages[: staged.stages.index(stage)]
         asked = {stage, *(other for other in passed if not progress.has_entered(other))}
         # After a cut the zone has only one server until the second one joins: do not wait then.
         if asked.isdisjoint(self.staging.settings.approve) or (
-            route.stages is CUT and stage == "joined"
+            staged.stages is CUT and stage == "joined"
         ):
             return False
         approval = progress.approval
         if approval is None or approval.stage != stage:
             return True
-        if approval.steps != route.step_ids:
+        if approval.steps != staged.step_ids:
             self.ctx.reporter.warn(
                 f"the steps changed since {approval.by} approved them: approve them again"
             )

@@ -6,8 +6,8 @@ from onebaton.config.schema import Stage
 from onebaton.errors import (
     InterruptedRunError,
 )
-from onebaton.rollout.interim import Clearance
-from onebaton.rollout.stages import Itinerary
+from onebaton.rollout.interim import NextAction
+from onebaton.rollout.stages import StagedPlan
 from onebaton.rollout.staging.state import WATCH_EVERY_S, LeaderChangeStep
 
 #: How long a leader change waits for running operations before it asks for an approval.
@@ -19,16 +19,16 @@ class WaitForOperations(LeaderChangeStep):
     _quiet_until: float | None = None
     _has_passed: bool = False
 
-    def take(self, route: Itinerary) -> Clearance:
+    def take(self, staged: StagedPlan) -> NextAction:
         if self._has_passed:
             # Only the new nodes were updated since. The planned step looks again itself.
             self._has_passed = False
-            return Clearance.GO
-        clearance = self._wait(route.remaining[0], route)
-        self._has_passed = clearance is Clearance.GO
-        return clearance
+            return NextAction.GO
+        action = self._wait(staged.remaining[0], staged)
+        self._has_passed = action is NextAction.GO
+        return action
 
-    def _wait(self, stage: Stage, route: Itinerary) -> Clearance:
+    def _wait(self, stage: Stage, staged: StagedPlan) -> NextAction:
         """On timeout, ask for approval."""
         allowed_s, guard = self.staging.settings.interrupt_after_s, self.ctx.guard
         if self._quiet_until is None:
@@ -36,31 +36,31 @@ class WaitForOperations(LeaderChangeStep):
         # The approval of the stage was used up when the stage began. If there is one now, it was
         # given for aborting operations.
         approval = self.staging.progress.approval
-        is_approved = approval is not None and approval.steps == route.step_ids
-        clearance, successor = Clearance.GO, route.plan.steps[0].find_next_release(route.world)
+        is_approved = approval is not None and approval.steps == staged.step_ids
+        action, successor = NextAction.GO, staged.plan.steps[0].find_next_release(staged.world)
         while True:
             rest_s = self._quiet_until - self.ctx.clock.monotonic()
             guard.may_interrupt = is_approved or (rest_s <= 0 and allowed_s is not None)
-            running = guard.describe_awaited(route.world, successor)
+            running = guard.describe_awaited(staged.world, successor)
             if not running and rest_s <= 0:
                 running = guard.postponed_for
             if not running or guard.may_interrupt:
                 break
             if self.runner.stop.is_set():
-                self.staging.request_approval(stage, route)
+                self.staging.request_approval(stage, staged)
                 raise InterruptedRunError(
                     f"stopped before a leader change that would abort operations: {running}",
-                    details=[route.describe_wait()],
+                    details=[staged.describe_wait()],
                     resolution=f"To keep waiting: {self.runner.resume_command}. To continue "
                     f"immediately: {self.staging.approve_command}",
                 )
             if rest_s <= 0:
                 why = f"the leader change would abort running operations: {running}"
-                return self.staging.pause_for_approval(stage, route, why)
+                return self.staging.pause_for_approval(stage, staged, why)
             self.ctx.reporter.progress(
                 f"waiting up to {allowed_s or QUIET_S:g} s for operations that the leader change "
                 f"would abort: {running}"
             )
             self.ctx.clock.sleep(min(rest_s, WATCH_EVERY_S))
-            clearance = Clearance.OBSERVE_AGAIN
-        return clearance
+            action = NextAction.OBSERVE_AGAIN
+        return action

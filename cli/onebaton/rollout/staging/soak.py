@@ -9,22 +9,22 @@ from onebaton.errors import (
     UnavailableError,
 )
 from onebaton.model.world import Health, World
-from onebaton.rollout.interim import Clearance
-from onebaton.rollout.stages import Itinerary
+from onebaton.rollout.interim import NextAction
+from onebaton.rollout.stages import StagedPlan
 from onebaton.rollout.staging.progress import Soak
 from onebaton.rollout.staging.state import WATCH_EVERY_S, StageStep
 from onebaton.views import StageRow
 
 
 class SoakZone(StageStep):
-    def take(self, route: Itinerary) -> Clearance:
+    def take(self, staged: StagedPlan) -> NextAction:
         # Only the stage begun last may need a soak: those of earlier ones are over, or were
         # configured too late.
         entered = self.staging.progress.entered
         last = entered[-1].stage if entered else None
-        if last is not None and last in route.over and self._soak(last, route.world):
-            return Clearance.OBSERVE_AGAIN
-        return Clearance.GO
+        if last is not None and last in staged.over and self._soak(last, staged.world):
+            return NextAction.OBSERVE_AGAIN
+        return NextAction.GO
 
     def _soak(self, stage: Stage, world: World) -> bool:
         """Soak after a stage; ``False`` if no soak was due."""

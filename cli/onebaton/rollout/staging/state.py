@@ -7,10 +7,10 @@ from onebaton.config.schema import Stage, StagesConfig
 from onebaton.model.world import World
 from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.events import Paused
-from onebaton.rollout.interim import Clearance, InterimStep
+from onebaton.rollout.interim import InterimStep, NextAction
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.runner import Runner
-from onebaton.rollout.stages import WINDOW_STAGES, Itinerary, itinerary
+from onebaton.rollout.stages import WINDOW_STAGES, StagedPlan, assign_stages
 from onebaton.rollout.staging.hooks import StageHooks
 from onebaton.rollout.staging.progress import Progress, Waiting
 from onebaton.rollout.steps.step import StepContext
@@ -40,22 +40,22 @@ class Staging:
             return Progress(self.desired.build)
         return noted
 
-    def pause_for_approval(self, stage: Stage, route: Itinerary, *why: str) -> Clearance:
-        self.request_approval(stage, route)
+    def pause_for_approval(self, stage: Stage, staged: StagedPlan, *why: str) -> NextAction:
+        self.request_approval(stage, staged)
         text = f"waits for an approval before the stage {stage}"
         self.runner.events.emit(StageRow(self.runner.ctx.clock.now(), stage, "waiting", text))
-        left = f"left to do: {'; '.join(map(str, route.plan.steps))}"
-        details = (*why, route.describe_wait(), left)
+        left = f"left to do: {'; '.join(map(str, staged.plan.steps))}"
+        details = (*why, staged.describe_wait(), left)
         self.runner.events.emit(Paused("waiting", self.approve_command, (text, *details)))
         self.hooks.notify("waiting", text, details, stage)
-        return Clearance.STOP
+        return NextAction.STOP
 
-    def request_approval(self, stage: Stage, route: Itinerary) -> None:
+    def request_approval(self, stage: Stage, staged: StagedPlan) -> None:
         """Record which steps `onebaton continue` will approve."""
         progress, since = self.progress, self.runner.ctx.clock.now()
-        if progress.waiting is not None and progress.waiting.steps == route.step_ids:
+        if progress.waiting is not None and progress.waiting.steps == staged.step_ids:
             since = progress.waiting.since
-        waiting = Waiting(stage, self.hooks.run, since, route.step_ids, self.approve_command)
+        waiting = Waiting(stage, self.hooks.run, since, staged.step_ids, self.approve_command)
         self.note.save(replace(progress, waiting=waiting, approval=None))
 
 
@@ -73,17 +73,17 @@ class StageStep(InterimStep):
     def ctx(self) -> StepContext:
         return self.staging.runner.ctx
 
-    def run(self, world: World, plan: Plan) -> Clearance:
-        route = itinerary(world, plan, self.staging.desired.build)
-        return Clearance.GO if route.must_continue else self.take(route)
+    def run(self, world: World, plan: Plan) -> NextAction:
+        staged = assign_stages(world, plan, self.staging.desired.build)
+        return NextAction.GO if staged.must_continue else self.take(staged)
 
     @abstractmethod
-    def take(self, route: Itinerary) -> Clearance: ...
+    def take(self, staged: StagedPlan) -> NextAction: ...
 
 
 class LeaderChangeStep(StageStep):
     """It is taken only right before the step that changes the leader."""
 
-    def run(self, world: World, plan: Plan) -> Clearance:
+    def run(self, world: World, plan: Plan) -> NextAction:
         is_next = bool(plan.steps) and plan.steps[0].stage in WINDOW_STAGES
-        return super().run(world, plan) if is_next else Clearance.GO
+        return super().run(world, plan) if is_next else NextAction.GO

@@ -57,9 +57,10 @@ class Run:
 
 
 @dataclass
-class Courier:
-    """``accepted`` may give up a machine's results, as ``results:NAME``.
+class DriverResults:
+    """Collects the results of former leaders' drivers, and delivers them to the present leader.
 
+    :param accepted: the accepted losses. ``results:NAME`` gives up the results on that machine.
     :ivar notes: for the run's report.
     :ivar unread: the errors of the last attempts to read each spool, if those have failed.
     """

@@ -16,9 +16,10 @@ from onebaton.usecases.plan import Decision
 
 
 @dataclass(frozen=True, slots=True)
-class FirstLook:
-    """What a run has examined ``at`` its beginning, by the monotonic clock.
+class InitialChecks:
+    """The results of the checks at the beginning of a run.
 
+    :param at: when they ran, by the monotonic clock.
     :param lacking: what new nodes lacked when the rollout began, which its first plan has shown.
     """
 
