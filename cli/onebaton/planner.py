@@ -9,6 +9,7 @@ from onebaton.cutover.finalize import kept_generation
 from onebaton.cutover.limits import METHODS
 from onebaton.cutover.rules import CUT_GATES, ROLL_GATES, duration
 from onebaton.cutover.step import CutOver
+from onebaton.model.fields import NOT_IN_JSON
 from onebaton.model.finding import refuse_if_any
 from onebaton.model.world import World
 from onebaton.rollout.desired import CutoverOptions, DesiredState, MethodName
@@ -65,6 +66,10 @@ class PlanView:
     duration_s: float | None = None
     #: How the repository differs from the nodes: lines that begin with - or +.
     changes: tuple[str, ...] = ()
+    #: ``reason`` without its details; empty if it has none.
+    short_reason: str = field(default="", metadata=NOT_IN_JSON)
+    #: What the cloud's users will notice.
+    effect: str = field(default="", metadata=NOT_IN_JSON)
 
 
 def plan_roll(desired: DesiredState, world: World) -> Plan:
@@ -102,21 +107,25 @@ def describe_roll(
     warnings = (*_step_warnings(desired, plan), *kept_generation(last_cutover))
     if (method := cut_method(situation, plan)) is not None:
         title, strategy = f"cut zone {desired.zone} over", f"cut-over, {METHODS[method]}"
-        reason = _cut_reason(situation, dated=dated)
+        short_reason, effect = _cut_reason(situation), _cut_effect(situation)
+        details = _rehearsed_cut(situation, dated=dated)
         warnings = (*_cut_warnings(situation), *warnings)
     else:
         title, strategy = f"roll zone {desired.zone}", desired.strategy
-        reason = _roll_reason(situation, plan) + _rolled_in_clone(situation, dated=dated)
+        short_reason, effect = _roll_reason(situation, plan), _roll_effect(situation, plan)
+        details = _rolled_in_clone(situation, dated=dated)
     # During a cut-over no server may answer; its record shows which version the zone ran.
     recorded = last_cutover.version if last_cutover and world.cutting else None
     return PlanView(
         title=title,
         strategy=strategy,
-        reason=reason,
+        reason=short_reason + details,
         from_version=world.leader.version if world.leader is not None else recorded,
         to_version=desired.image.version,
         steps=tuple(describe_step(*numbered) for numbered in enumerate(plan, start=1)),
         warnings=warnings,
+        short_reason=short_reason,
+        effect=effect,
     )
 
 
@@ -137,6 +146,29 @@ def _roll_reason(situation: Situation, plan: Plan) -> str:
     if old:
         return f"{old} of {old + new} servers are not on the target image"
     return f"{new} of {situation.desired.size} servers are on the target image, and steps remain"
+
+
+def _roll_effect(situation: Situation, plan: Plan) -> str:
+    if not any(isinstance(step, HandOver) for step in plan.steps):
+        return "none, because the leader does not change"
+    found = situation.desired.cut.rehearsal
+    if found is None or found.measured_s is None:
+        return "the API pauses once for a few seconds; VMs keep running"
+    return _describe_downtime(found.measured_s, f"as measured in the clone {found.clone}")
+
+
+def _cut_effect(situation: Situation) -> str:
+    found = situation.desired.cut.rehearsal
+    seconds = None if found is None else found.outage_s(situation.method)
+    if found is None or seconds is None or situation.cutting:
+        return "the API is down during the cut, for an unknown time; VMs keep running"
+    if found.measured_s is not None:
+        return _describe_downtime(seconds, f"as measured in the clone {found.clone}")
+    return _describe_downtime(seconds, "as the rehearsal estimates")
+
+
+def _describe_downtime(seconds: float, source: str) -> str:
+    return f"the API pauses once for about {seconds:.1f} s, {source}; VMs keep running"
 
 
 def _rolled_in_clone(situation: Situation, *, dated: bool) -> str:
@@ -168,20 +200,24 @@ def _step_warnings(desired: DesiredState, plan: Plan) -> Iterator[str]:
         yield "the drivers of the hypervisors are updated at the end"
 
 
-def _cut_reason(situation: Situation, *, dated: bool) -> str:
+def _cut_reason(situation: Situation) -> str:
     last_cutover, image = situation.world.last_cutover, situation.desired.image
     if last_cutover is not None and situation.cutting:
         return (
             f"a cut-over from schema {last_cutover.schema} to {image.schema} was begun on "
             f"{last_cutover.node}, and is resumed or rolled back"
         )
-    text = f"the database schema changes from {situation.schema} to {image.schema}"
     if not situation.changes_schema:
-        text = "a single server cannot be rolled"
+        return "a single server cannot be rolled"
+    return f"the database schema changes from {situation.schema} to {image.schema}"
+
+
+def _rehearsed_cut(situation: Situation, *, dated: bool) -> str:
+    """Describe the rehearsal of a cut-over that has not begun, as the end of its reason."""
     cut = situation.desired.cut
     found = cut.rehearsal
-    if found is None:
-        return text
+    if found is None or (situation.world.last_cutover is not None and situation.cutting):
+        return ""
     ran = f" by {', '.join(found.migrators)}" if found.migrators else ""
     forecast_s = found.outage_s(situation.method)
     out = "unknown" if forecast_s is None else f"{forecast_s:.1f} s"
@@ -189,7 +225,7 @@ def _cut_reason(situation: Situation, *, dated: bool) -> str:
         out = f"{out}, as measured in the clone {found.clone}"
     when = _when(cut, dated=dated)
     return (
-        f"{text}{ran}; rehearsed {when} ({found.kept_as}): "
+        f"{ran}; rehearsed {when} ({found.kept_as}): "
         f"estimated write downtime {METHODS[situation.method]}: {out}"
     )
 

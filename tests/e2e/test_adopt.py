@@ -127,7 +127,7 @@ def test_a_zone_that_somebody_built_is_adopted(old: ForeignZone):
         assert outcome.status == REFUSED
         told = " ".join((outcome.out + outcome.err).split())
         assert f"a change of {MISFIT} does not fit the new image" in told
-    plan = run(lab.command("plan", *ACCEPTED))
+    plan = run(lab.command("plan", "--verbose", *ACCEPTED))
     plan.show("plan")
     assert plan.status == CHANGES, plan.err
     for change in ("oned.conf: AUTH_MAD, VM_RESTRICTED_ATTR", "auth/ldap_auth.conf: added"):

@@ -58,3 +58,8 @@ def test_commands_in_messages_parse():
     assert len(lines) > 30
     for line in sorted(lines):
         parse(f"{line} VALUE")  # a message may name an option without its value
+
+
+@pytest.mark.parametrize("command", ["switchover", "continue", "unpark", "fsck", "bootstrap"])
+def test_a_command_that_changes_the_zone_accepts_yes(command):
+    parse(f"onebaton {command} --yes")

@@ -64,16 +64,16 @@ def restore(
         str | None,
         Option(
             metavar="ZONE",
-            help="The zone's name, to confirm that its old machines are permanently off, where "
-            "the platform cannot see them.",
+            help="Confirm with the zone's name that its old machines are permanently off. This is "
+            "needed if the platform cannot see those machines.",
         ),
     ] = None,
 ) -> Answer:
     """Restore a lost zone from a backup, on new machines.
 
-    Nothing begins while a machine of the old zone may still run. After an interruption, run it
-    again to resume. It ends with the checks of `onebaton verify`. If they fail, the status is 1,
-    and the restored zone serves.
+    The restore is refused while a machine of the old zone may still run. If the restore is
+    interrupted, run it again. It ends with the checks of `onebaton verify`. If they fail, the exit
+    status is 1, but the restored zone keeps running.
     """
     return Answer(usecases.restore.restore_zone(call.obj, backup, gone))
 
@@ -82,7 +82,8 @@ def restore(
 def drill(call: Call) -> Answer:
     """Restore the newest backup into a fenced clone, and compare it with the zone.
 
-    Its tables are compared with the zone's at an equal log index, all pools are read through its
-    own server, and the clone is destroyed. The status is 0 only if all of that succeeded.
+    The clone's tables are compared with the zone's at the same point of the Raft log. Then all
+    pools are read through the clone's API, and the clone is destroyed.
+    The exit status is 0 only if all of that succeeded.
     """
     return Answer(usecases.drill.run_drill(call.obj))

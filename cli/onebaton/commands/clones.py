@@ -14,9 +14,9 @@ app.add_typer(
     name="clone",
     help="""Fenced copies of the zone, for staging and tests.
 
-    No login of production works in them, they list none of its servers and reach none of its
-    machines. All of that is checked before their first start. Other user data stays, unless
-    `clones.scrub` removes it.""",
+    No production login works in a clone. A clone lists no production server, and reaches no
+    production machine. All of that is checked before its first start. Other user data stays in the
+    clone, unless `clones.scrub` removes it.""",
 )
 
 NewName = Annotated[str, Argument(metavar="NAME", help="The clone's name.")]
@@ -43,10 +43,9 @@ def create(
 ) -> Answer:
     """Create a clone of the zone.
 
-    Production is only read, from a follower, without locks. The clone has production's version, or
-    that of `image.version` if it comes from a dump; --version names another, and bakes its image if
-    there is none. Hosts and storage are simulated. After an
-    interruption, run the same command again to resume.
+    Production is only read, from a follower, without locks. The clone runs production's release. A
+    clone of a dump runs `image.version`. --version selects another release, and bakes its image if
+    necessary. Hosts and storage are simulated. If the command is interrupted, run it again.
     """
     request = usecases.clones.CloneRequest(name, size, ttl, dump, is_for_people=True)
     return Answer(usecases.clones.create_clone(call.obj, request))
@@ -71,8 +70,8 @@ def list_clones(call: Call) -> Answer:
 def check(call: Call, name: Name) -> Answer:
     """Check again that a clone is isolated from production.
 
-    No server and no login of production may be in it, and it must reach no machine there. The
-    status is 4 otherwise.
+    The exit status is 4 if the clone has a production server or login, or reaches a production
+    machine.
     """
     return Answer(usecases.clones.check_clone(call.obj, name))
 

@@ -28,7 +28,8 @@ def rehearse(
     """Try a change of the database schema on a copy, on one new node; the zone is only read.
 
     With --in clone the whole rollout is carried out in a clone, and `onebaton plan` shows the
-    measured downtime as its estimate. The status is 4 if tables lose rows that were not accepted.
+    measured downtime as its estimate. The exit status is 4 if the migration would drop rows, and
+    you have not accepted that loss.
     """
     return Answer(*usecases.rehearse.rehearse(call.obj, name, in_clone=bool(inside), keep=keep))
 
@@ -38,22 +39,28 @@ def rollback(
     call: Call,
     *,
     check: Annotated[
-        bool, Option("--check", help="Only say whether the writes can be kept; status 4 if not.")
+        bool, Option("--check", help="Only check whether the writes can be kept; status 4 if not.")
     ] = False,
     discard_writes: Annotated[
         bool,
         Option(
             "--discard-writes",
-            help="Return to the database of the cut, e.g. if the new one is damaged.",
+            help="Return to the database as it was at the cut, and lose all later writes. Use "
+            "this if the new database is damaged.",
         ),
     ] = False,
 ) -> Answer:
     """Roll back the last cut-over: the old generation serves again, with all writes since the cut.
 
-    It is refused for objects that the old release cannot hold or run. Writes are discarded with
-    --discard-writes, in a federation, and between releases without a conversion. If VMs,
-    images or leases have changed, that needs `--accept-loss vm_pool`, which also turns a refusal
-    for such objects into discarding. After ^C or a kill, run it again to resume.
+    The rollback is refused while an object uses something that the old release cannot store or
+    run. If the rollback is interrupted, run it again.
+
+    All writes since the cut are discarded in three cases: with --discard-writes, in a federation,
+    and if onebaton has no conversion between the two releases. If VMs, images or leases have
+    changed since the cut, you must confirm that with `--accept-loss vm_pool`.
+
+    Warning: with `--accept-loss vm_pool`, a rollback that cannot keep the writes discards all of
+    them instead of stopping.
     """
     if check and discard_writes:
         raise UsageError(
@@ -71,6 +78,6 @@ def finalize(call: Call) -> Answer:
     Only old nodes that onebaton created are destroyed. Adopted front-ends stay, with oned stopped
     and masked. Podman hosts stay too, and have to keep running: the new nodes are on them.
 
-    If the cloud has not passed its checks since the cut-over, it is verified first.
+    If the cloud has not passed its checks since the cut-over, those checks run first.
     """
     return Answer(usecases.finalize.finalize(call.obj))

@@ -66,7 +66,7 @@ def _shared(
         typer.Option(
             metavar="TABLE|FILE|ITEM",
             help="Accept this loss: rows of a table, the changes in a file, or an item such "
-            "as hypervisor:kvm3. A refusal names what to accept; give it once for each.",
+            "as hypervisor:kvm3. Each refusal names the value to use. Can be repeated.",
         ),
     ] = None,
     plan: Annotated[
@@ -78,9 +78,10 @@ def _shared(
         | None,
         typer.Option(
             metavar="STAGE",
-            help="Stop after this stage, with status 0: provisioned, joined, handed-over or "
-            "retired (which destroys the old machines); in a cut-over provisioned, prepared, "
-            "held, cut or joined.",
+            help="Stop after this stage, with status 0. A roll has the stages provisioned, joined, "
+            "handed-over and retired. The last one destroys the old nodes that onebaton created, "
+            "but never an adopted machine. A cut-over has provisioned, prepared, held, cut and "
+            "joined.",
         ),
     ] = None,
     interrupt_operations: Annotated[
@@ -95,18 +96,20 @@ def _shared(
     break_lock: Annotated[
         bool,
         typer.Option(
-            "--break-lock", help="Take the lock from another run. Be sure that it is dead."
+            "--break-lock", help="Take the lock from another run. Make sure that it has ended."
         ),
     ] = False,
     plain: Annotated[
         bool | None,
-        typer.Option(help="Log lines, or a live line; by default a live line on a terminal only."),
+        typer.Option(
+            help="Print log lines instead of a live status line. Default: without a terminal."
+        ),
     ] = None,
     verbose: Annotated[
         bool, typer.Option("--verbose", help="Show everything: each wait, probe and passed check.")
     ] = False,
-    yes: Annotated[bool, typer.Option("--yes", "-y", help="Do not ask.")] = False,
-    json: Annotated[bool, typer.Option("--json", help="The result as JSON.")] = False,
+    yes: Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")] = False,
+    json: Annotated[bool, typer.Option("--json", help="Print the result as JSON.")] = False,
 ) -> "_Invocation":
     accepted = tuple(accept_loss or ())
     options = Options(
@@ -167,6 +170,8 @@ def _shared_options() -> list[Any]:
 def command(app: typer.Typer, words: str, **parsing: bool) -> Callable[[F], F]:
     """Add a command that works on a zone, with the parameters of :func:`_shared` that it takes."""
     names = {"config", "state", "plain", "verbose", *SHARED_OPTIONS[words].split()}
+    if "break_lock" in names:
+        names.add("yes")
 
     class Command(TyperCommand):
         def __init__(self, *args: Any, **settings: Any) -> None:  # noqa: ANN401 - typer's

@@ -42,15 +42,15 @@ def doctor(
         Option(
             min=0.0,
             max=300.0,
-            help="Seconds to watch for an election; best longer than an election timeout.",
+            help="How many seconds to watch for an election. Use more than the election timeout.",
         ),
     ] = 6.0,
 ) -> Answer:
     """Examine the zone and its machines before a rollout; change nothing.
 
     Shows each blocker with its remedy; with --verbose also what each check saw, and why it matters.
-    The status is 4 if something blocks a rollout, or if that could not be checked; otherwise 0,
-    even with warnings.
+    The exit status is 4 if something blocks a rollout, or if that could not be checked; otherwise
+    0, even with warnings.
     """
     view = usecases.doctor.examine(call.obj, window_s=window)
     return Answer(view, Status.REFUSED if view.blocked else Status.OK)
@@ -61,7 +61,7 @@ def drift(call: Call) -> Answer:
     """Show where the zone differs from its configuration; change nothing.
 
     Compares servers, nodes, images, Terraform's state, configuration files, versions and the
-    virtual IP. The status is 3 if there is a difference, or if something could not be checked.
+    virtual IP. The exit status is 3 if there is a difference, or if something could not be checked.
     """
     view = usecases.drift.find_drift(call.obj)
     return Answer(view, pending_if(view.rows))
@@ -71,10 +71,10 @@ def drift(call: Call) -> Answer:
 def verify(call: Call) -> Answer:
     """Check that the cloud works, from every server.
 
-    Checks ssh to and from the hypervisors, datastores, hooks, LDAP, the ports of the virtual
-    IP and the monitoring. If verify.template is set, a canary VM is deployed, undeployed, resumed
-    and terminated. The hypervisors get the ssh host keys of the nodes. The status is 1 if something
-    does not work.
+    Checks ssh to and from the hypervisors, datastores, hooks, LDAP, the ports of the virtual IP and
+    the monitoring. If verify.template is set, a canary VM is deployed, undeployed, resumed and
+    terminated. The hypervisors get the ssh host keys of the nodes. The exit status is 1 if
+    something does not work.
     """
     return Answer(*usecases.verify.verify_cloud(call.obj))
 
@@ -87,7 +87,7 @@ def fsck(
         bool, Option("--repair", help="Repair counters, quotas, leases and lists of ids.")
     ] = False,
 ) -> Answer:
-    """Run `onedb fsck` while the zone serves. The status is 3 if findings are left."""
+    """Run `onedb fsck` while the zone serves. The exit status is 3 if findings are left."""
     lines, is_left = usecases.fsck.check_database(call.obj, repair=repair)
     return Answer(iter(lines), pending_if(is_left))
 
@@ -149,7 +149,7 @@ def execute(
 ) -> Answer:
     """Run a command on the leader, e.g. `onebaton exec -- onevm list`.
 
-    It gets this terminal and standard input, and has no timeout. The status is the command's.
+    It gets this terminal and standard input, and has no timeout. The exit status is the command's.
     """
     return Answer(None, usecases.execute.execute(call.obj, words or (), node, as_root=root))
 
@@ -161,6 +161,6 @@ def support(
     """Pack diagnostics for a bug report into one archive, without secrets; change nothing.
 
     It holds versions, the configuration, status, the doctor's findings, the plan, the last runs,
-    and the end of oned's logs. For a part that cannot be read, it holds the error.
+    and the end of oned's logs. If a part cannot be read, the archive has the error in its place.
     """
     return Answer(usecases.support.pack_support(call.obj, out))

@@ -32,8 +32,8 @@ Hosts = Annotated[
     Option(
         "--host",
         metavar="NAME",
-        help="Only this host; give it once for each. It is drained or rebooted, if that is asked "
-        "for, even if it is up to date.",
+        help="Only this host. Can be repeated. With --drain or --reboot, a named host is drained "
+        "or rebooted even if it is up to date.",
     ),
 ]
 Drain = Annotated[bool, Option("--drain", help="Live-migrate each host's VMs to others first.")]
@@ -63,7 +63,7 @@ def plan(
 ) -> Answer:
     """Run the pre-flight checks, and show the waves of the upgrade; change nothing.
 
-    The status is 3 if there is something to do, 0 if not.
+    The exit status is 3 if there is something to do, 0 if not.
     """
     request = HostRequest(tuple(hosts or ()), drain, reboot)
     view = usecases.hypervisors.make_plan(call.obj, request, out=out, key=sign_key)
@@ -76,8 +76,9 @@ def upgrade(
 ) -> Answer:
     """Give the hypervisors the packages of the configured version, and the leader's drivers.
 
-    One canary of each cluster and operating system comes first. A failed host stays disabled. On a
-    terminal it shows its plan and asks first. After ^C or a kill, run it again to resume.
+    One host of each cluster and operating system goes first, as a canary. A host that fails stays
+    disabled. On a terminal, the command shows its plan and asks first. If it is interrupted, run it
+    again.
     """
     request = HostRequest(tuple(hosts or ()), drain, reboot)
     return Answer(usecases.hypervisors.upgrade_hosts(call.obj, request, plan_viewer(call)))

@@ -48,8 +48,8 @@ def rebake(
 ) -> Answer:
     """Bake again, and keep the image if a package in it differs from the one that the nodes run.
 
-    Shows these packages. The status is 3 if there are any: `onebaton plan` shows what a rollout to
-    them would do.
+    Lists the packages that differ. The exit status is 3 if there are any: `onebaton plan` then
+    shows the rollout of the new image.
     """
     running, rows = usecases.bake.rebake(call.obj, packages)
     return Answer(rows or f"no package is newer than in {running.short}", pending_if(rows))
@@ -77,8 +77,8 @@ def add(
 ) -> Answer:
     """Add an image that you built yourself, for the platform `module`.
 
-    It has to hold all that `onebaton bake` puts into one (packer/provision, packer/files). It is
-    not tested.
+    The image must contain everything that `onebaton bake` installs (packer/provision,
+    packer/files). onebaton does not test it.
     """
     return Answer((usecases.images.add_image(call.obj, image, schema),))
 

@@ -42,8 +42,8 @@ def plan(
 ) -> Answer:
     """Show what a rollout would do now, and why; change nothing in the zone.
 
-    If `image.version` was set back before `finalize`, the plan is the rollback.
-    The status is 3 if there is something to do, 0 if not.
+    If you have set `image.version` back to the old release before `finalize`, the plan shows the
+    rollback. The exit status is 3 if there is something to do, and otherwise 0.
     """
     request = usecases.proposal.PlanRequest(out, markdown, sign_key, sign, bake, rehearse)
     view, comment = usecases.proposal.make_plan(call.obj, request)
@@ -57,7 +57,8 @@ def rollout(call: Call) -> Answer:
 
     On a terminal it shows its plan and asks first. If the database schema changes, this is a
     cut-over: it must have been rehearsed, and the old generation is kept until `onebaton finalize`.
-    After ^C or a kill, run it again to resume. The status is 3 if it waits for `onebaton continue`.
+    If the rollout is interrupted, run it again. The exit status is 3 if it waits for your approval
+    with `onebaton continue`.
     """
     return _answer(usecases.rollout.roll_out(call.obj, plan_viewer(call)))
 
@@ -70,7 +71,7 @@ def approve(
     ] = None,
     *,
     reviewed: Annotated[
-        bool, Option("--reviewed", help="As --plan, with the plan that the rollout began with.")
+        bool, Option("--reviewed", help="Carry out the reviewed plan that began this rollout.")
     ] = False,
 ) -> Answer:
     """Approve the next stage of a waiting rollout, and resume the rollout.
@@ -91,9 +92,9 @@ def _answer(report: ReportView) -> Answer:
 def abort(call: Call) -> Answer:
     """Abort an unfinished rollout, and return to the old generation.
 
-    The new servers leave the zone one at a time, and their nodes are destroyed. It is refused if
-    the old generation cannot run the zone any more; the message names what to run instead. A swap
-    is undone by another swap, as long as a machine of the old image exists. After ^C or a kill, run
-    it again to resume.
+    The new servers leave the zone one at a time, and their nodes are destroyed. If the old
+    generation can no longer run the zone, the command is refused, and says what to run instead. A
+    rollout with the strategy `swap` can be aborted only while a machine of the old image exists. If
+    the command is interrupted, run it again.
     """
     return Answer(usecases.abort.abort_rollout(call.obj))

@@ -22,8 +22,8 @@ def switchover(
     """Move the leadership to a follower, with the checks and write downtime of a rollout.
 
     The follower is restarted with a short election timeout. Then the leader is stopped, and returns
-    as a follower. Its drivers finish the running operations; the status is 75 if they need more
-    than 10 minutes. After that, ^C or a kill, run it again to resume.
+    as a follower. The old leader's drivers finish the running operations. If they need more than 10
+    minutes, the exit status is 75. If the command is interrupted or exits with 75, run it again.
     """
     return Answer(usecases.switchover.switch_over(call.obj, node))
 
@@ -32,9 +32,9 @@ def switchover(
 def park(call: Call, node: Node) -> Answer:
     """Take a server out of service: it is stopped and masked, but stays listed under its id.
 
-    `status`, `doctor` and `plan` show it as parked, and no rollout begins before `onebaton unpark`.
-    For the leader it asks, and switches over first. It is refused if the other servers would not be
-    a majority.
+    `status`, `doctor` and `plan` show the server as parked, and no rollout begins before
+    `onebaton unpark`. If the server is the leader, onebaton asks, and then switches over first. The
+    command is refused if the other servers would not be a majority.
     """
     return Answer(usecases.park.park(call.obj, node))
 
@@ -43,7 +43,8 @@ def park(call: Call, node: Node) -> Answer:
 def unpark(call: Call, node: Node) -> Answer:
     """Return a parked server to service.
 
-    It is caught up from the leader's log, or from a fresh copy of the database, and then started.
+    The server gets the writes that it has missed, from the leader's log or as a fresh copy of the
+    database, and is then started.
     """
     return Answer(usecases.park.unpark(call.obj, node))
 
@@ -52,9 +53,9 @@ def unpark(call: Call, node: Node) -> Answer:
 def replace(call: Call, node: Node) -> Answer:
     """Replace a failed or suspect node by a new one from the same image.
 
-    Its server is stopped and masked, and leaves the zone; if its machine does not answer, the
-    machine is destroyed first. A leader hands over before. After ^C or a kill, run it again to
-    resume.
+    If the node is the leader, it first hands the leadership over. Then its server is stopped,
+    masked and removed from the zone. A machine that does not answer is destroyed before its server
+    is removed. If the command is interrupted, run it again.
     """
     return Answer(usecases.replace.replace_node(call.obj, node))
 
@@ -74,7 +75,8 @@ def recover(
         list[str] | None,
         Option(
             metavar="NAME",
-            help="Delete this version that is set aside; `*` matches several. Can be repeated.",
+            help="Delete this unused version of a disk or an image. `*` matches several. Can be "
+            "repeated.",
         ),
     ] = None,
 ) -> Answer:
@@ -83,7 +85,8 @@ def recover(
     It delivers the results of drivers that have outlived a planned leader change, and gives the
     leader the current disks and images from the other front-ends. Then it inspects the hosts and
     datastores of each VM, image, backup job and service that a former leader left in a transient
-    state. Operations of the present leader are not touched. It asks first if one began more than a
-    day ago. The status is 1 if an operation or a disk needs your decision.
+    state. Operations of the present leader are not touched. onebaton asks before it acts on an
+    operation that began more than a day ago. The exit status is 1 if an operation or a disk needs
+    your decision.
     """
     return Answer(usecases.recover.recover_operations(call.obj, use_copy or (), discard_copy or ()))

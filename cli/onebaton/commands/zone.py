@@ -102,14 +102,14 @@ def assess(
     ] = None,
     plain: Annotated[
         bool | None,
-        Option(help="Log lines, or a live line; by default a live line on a terminal only."),
+        Option(help="Print log lines instead of a live status line. Default: without a terminal."),
     ] = None,
-    json: Annotated[bool, Option("--json", help="The result as JSON.")] = False,
+    json: Annotated[bool, Option("--json", help="Print the result as JSON.")] = False,
 ) -> None:
     """Report what a release would do to a zone's VMs, templates, services and hypervisors.
 
     The zone is only read, and needs no cluster.yaml. Both releases run on this machine, in a
-    container without a network. The status is 4 if a problem would block a rollout.
+    container without a network. The exit status is 4 if a problem would block a rollout.
     """
     access = usecases.assess.Access(endpoint, user, password_file, ssh_user, ssh_port, ssh_key)
     release = usecases.assess.Release(version, repository, repository_login)
@@ -167,7 +167,7 @@ def inventory(
 ) -> Answer:
     """Print the section `inventory` of cluster.yaml, with a proposal for each unlisted item.
 
-    The front-ends are only read. The status is 3 if there is such an item; otherwise 0.
+    The front-ends are only read. The exit status is 3 if an item is unlisted, and otherwise 0.
     """
     update = usecases.adopt.propose_inventory(call.obj, fetch=fetch)
     return Answer(update.text.encode(), pending_if(update.added))
@@ -209,6 +209,6 @@ def bootstrap(call: Call) -> Answer:
 def destroy(call: Call) -> Answer:
     """Destroy all nodes of the cluster, and the zone with them.
 
-    The zone's name has to be typed; in a pipeline, give --yes instead.
+    You confirm by typing the zone's name. In a pipeline, pass --yes instead.
     """
     return Answer(usecases.destroy.destroy_zone(call.obj))

@@ -1,5 +1,6 @@
 """The lines and tables that terminal output is made of."""
 
+import math
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import zip_longest
@@ -10,6 +11,7 @@ from rich.text import Text
 
 from onebaton.model.world import Health
 from onebaton.report.wrapping import wrap
+from onebaton.util.plural import plural
 from onebaton.views import GapRow, PartRow
 
 #: Minimum readable width of a text column.
@@ -138,6 +140,10 @@ def as_lines(texts: Iterable[str], style: str = "") -> Iterator[Line]:
 
 def format_counts(rows: Sequence[tuple[str, int]]) -> str:
     return ", ".join(f"{name} {count}" for name, count in rows)
+
+
+def format_duration(seconds: float) -> str:
+    return f"estimated duration: about {plural(math.ceil(seconds / 60), 'minute')}"
 
 
 def format_date(at: float) -> str:

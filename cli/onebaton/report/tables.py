@@ -1,8 +1,6 @@
 """Terminal output, drawn by rich: one function for each view."""
 
-import math
 import os
-import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import groupby
@@ -21,7 +19,7 @@ from onebaton.model.finding import Verdict
 from onebaton.model.image import Image, short_name
 from onebaton.model.node import ClonePhase
 from onebaton.model.world import Health
-from onebaton.planner import PlanRow, PlanView
+from onebaton.planner import PlanView
 from onebaton.report.assessment import describe_assessment
 from onebaton.report.kept import KeptRow
 from onebaton.report.parts import (
@@ -31,8 +29,10 @@ from onebaton.report.parts import (
     as_lines,
     format_counts,
     format_date,
+    format_duration,
     tabulate_seconds,
 )
+from onebaton.report.plan import describe_plan
 from onebaton.report.rehearsal import describe_rehearsal
 from onebaton.report.run import describe_run
 from onebaton.report.status import CloneRow, ClonesView, CloneView, StatusView
@@ -71,7 +71,6 @@ Shown = (
 LOG_WIDTH = 200
 #: Maximum width of a plan, also in a log.
 PLAN_WIDTH = 100
-_WORD = re.compile(r"[\w.-]+")
 
 
 def print_tables(what: Shown, stream: TextIO, *, verbose: bool = False) -> None:
@@ -123,7 +122,7 @@ def _parts(what: Shown, *, verbose: bool) -> Parts:  # noqa: PLR0911, PLR0912 - 
         case HostsView():
             return _hosts(what)
         case PlanView():
-            return _plan(what, verbose=verbose)
+            return describe_plan(what, verbose=verbose)
         case ReportView():
             return describe_run(what, verbose=verbose)
         case DoctorView():
@@ -195,52 +194,6 @@ def _status(view: StatusView) -> Parts:
             less=("endpoint",),
         )
     yield from view.notes
-
-
-def _plan(view: PlanView, *, verbose: bool) -> Parts:
-    yield Line(view.title, "bold")
-    yield Line(
-        f"{view.from_version or 'unknown'} → {view.to_version}, {view.strategy}: {view.reason}"
-    )
-    yield from (Line(change, "green" if change[0] == "+" else "red") for change in view.changes)
-    if not view.steps:
-        yield Line("nothing to do", "green")
-    elif verbose:
-        rows = [(row.number, row.what, row.why, row.quorum) for row in view.steps]
-        yield Columns(("#", "step", "reason", "quorum"), rows, right=("#",))
-    else:
-        shown: set[tuple[str, ...]] = set()
-        rows = [
-            (row.number, row.what, _new_reasons(row, shown), str(max(0, row.healthy - row.needed)))
-            for row in view.steps
-        ]
-        yield Columns(("#", "step", "reason", "spare"), rows, right=("#", "spare"))
-        yield Line("spare: servers that can fail during the step without a loss of quorum", "dim")
-    if view.hosts:
-        yield f"hosts: {', '.join(f'{node} on {host}' for node, host in view.hosts.items())}"
-    yield from as_lines((f"warning: {warning}" for warning in view.warnings), "yellow")
-    yield from (f"carried over: {change}" for change in view.carried)
-    yield from (f"jobs: {line}" for line in view.jobs)
-    if view.duration_s is not None:
-        yield f"{_describe_duration(view.duration_s)}, without soaks and approvals"
-
-
-def _describe_duration(seconds: float) -> str:
-    return f"estimated duration: about {plural(math.ceil(seconds / 60), 'minute')}"
-
-
-def _new_reasons(row: PlanRow, shown: set[tuple[str, ...]]) -> str:
-    """The reasons of a step that are not yet in ``shown``, to which they are added.
-
-    Reasons are equal if they differ only in words that the step's own text has, such as names.
-    """
-    own, new = set(_WORD.findall(row.what)), []
-    for reason in row.why.split("; "):
-        key = tuple(word for word in _WORD.findall(reason) if word not in own)
-        if key not in shown:
-            shown.add(key)
-            new.append(reason)
-    return "; ".join(new) or " "  # an empty cell would be drawn as a dash
 
 
 def _hosts(view: HostsView) -> Parts:
@@ -324,8 +277,9 @@ def _by_machine(unknown: Iterable[Diagnosis], *, down: set[str]) -> Iterator[Dia
 
 
 def _rollback(view: RollbackView) -> Parts:
-    for row in view.not_proved:
-        yield f"not proved: {row.what}: {row.evidence}"
+    for evidence, whats in grouped((row.evidence, row.what) for row in view.not_proved).items():
+        yield f"not checked yet; {evidence}:"
+        yield from (Line(what, "", "  - ", "    ") for what in whats)
     for row in view.warnings:
         yield Line(f"warning: {row.what}: {row.evidence}", "yellow")
         yield f"→ {row.remedy}"
@@ -333,7 +287,7 @@ def _rollback(view: RollbackView) -> Parts:
         yield f"{row.what}: {row.evidence}"
         yield f"→ {row.remedy}"
     if view.duration_s is not None:
-        yield _describe_duration(view.duration_s)
+        yield format_duration(view.duration_s)
     verb, colour = ("can", "green") if view.keeps_writes else ("cannot", "red")
     answer = f"a rollback to {view.to_version} {verb} keep the writes since the cut"
     yield Line(f"zone {view.zone_name}: {answer}", f"bold {colour}")

@@ -22,16 +22,22 @@ class StepNumbers:
         return cls(tuple(earlier), found[-1] if found else 0)
 
     def reach(self, step_id: str) -> int:
-        """The number of the step that begins, or is repeated; 0 if the plan did not show it."""
-        for begin in (self._reached, max(0, self._reached - 1)):
-            if step_id in self.ids[begin:]:
-                self._reached = self.ids.index(step_id, begin) + 1
-                return self._reached
-        return 0
+        """Return the number of the step that begins. A repeated step keeps its number.
+
+        The numbers have no gaps: planned steps that were skipped lose their numbers, and a step
+        that was not planned gets the next one.
+        """
+        done, left = self.ids[: self._reached], self.ids[self._reached :]
+        if step_id in left:
+            left = left[left.index(step_id) + 1 :]
+        elif done and done[-1] == step_id:
+            return self._reached
+        self.ids = (*done, step_id, *left)
+        self._reached += 1
+        return self._reached
 
     def label(self, step_id: str) -> str:
-        number = self.reach(step_id)
-        return f"[{number}/{len(self.ids)}]" if number else "[+]"
+        return f"[{self.reach(step_id)}/{len(self.ids)}]"
 
     def list_left(self) -> Sequence[str]:
         return self.ids[self._reached :]

@@ -109,6 +109,7 @@ def _decide(context: Context, world: World, upgrade: FleetUpgrade) -> PlanView:
         to_version=context.config.image.version,
         steps=tuple(describe_step(*numbered) for numbered in transitions),
         warnings=list_host_warnings(upgrade, waves),
+        effect="VMs are live-migrated" if upgrade.goal.drains else "VMs keep running",
     )
 
 

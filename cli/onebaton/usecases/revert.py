@@ -41,6 +41,7 @@ def plan_revert(context: Context) -> tuple[PlanView, RollbackArtefact]:
         to_version=record.old_release,
         steps=tuple(describe_step(*step) for step in enumerate(plan_rollback(world), start=1)),
         warnings=(hosts,) if config.upgrades_hosts else (),
+        effect="the API pauses once; VMs keep running, and no write is lost",
     )
     return view, RollbackArtefact(
         zone=config.zone.name,

@@ -1,6 +1,7 @@
 """Tables: every fact is there, nothing is taken for markup, narrow screens break no word."""
 
 import io
+import json
 from dataclasses import replace
 
 import pytest
@@ -119,10 +120,10 @@ def test_a_plan_shows_what_why_and_with_which_quorum(monkeypatch):
     )
     view = PlanView("roll lab", "surge", "same schema", "6.10.0", "6.10.5", rows, ("slow disk",))
     text = shown(view, monkeypatch)
-    assert "6.10.0 → 6.10.5, surge: same schema" in text
+    assert text.startswith("roll lab: 6.10.0 → 6.10.5 (surge)\nwhy: same schema\n")
     lines = [" ".join(line.split()) for line in text.splitlines()]
-    assert "1 join n4 a new server first 0" in lines
-    assert "2 retire n1 n4 took over 1" in lines
+    assert {"1 join n4", "2 retire n1"} <= {*lines}
+    assert "during step 1, the zone loses its quorum if another server fails" in lines
     lines = [" ".join(line.split()) for line in shown(view, monkeypatch, verbose=True).splitlines()]
     assert "1 join n4 a new server first 3 of 4 needed, 3 healthy" in lines
     assert "2 retire n1 n4 took over 3 of 4 needed, 4 healthy" in lines
@@ -275,21 +276,28 @@ def test_a_plan_fits_100_columns_also_in_a_log(goal, width, monkeypatch):
     assert [word for word in table if word.rstrip(";") not in words and not word.isdigit()] == []
 
 
-def test_a_plan_gives_each_reason_once(monkeypatch):
-    steps = [
-        ("seed n4 from n1", "n1 is a follower"),
-        ("join n4", "one at a time; it will lead"),
-        ("seed n5 from n2", "n2 is a follower"),
-        ("join n5", "one at a time"),
-        ("join n6", "one at a time; 30 records behind"),
-        ("join n7", "one at a time; 70 records behind"),
+def test_a_plan_leads_with_what_matters_and_fits_a_screen(monkeypatch):
+    view = replace(
+        plan_of(next_release(3)),
+        duration_s=350,
+        carried=tuple(f"/etc/one/{n}.conf: changed" for n in range(7)),
+        jobs=("/etc/cron.d/purge moves",),
+    )
+    lines = shown(view, monkeypatch).splitlines()
+    assert lines[:5] == [
+        "cut zone z over: 6.10.0 → 7.0.2 (cut-over, with the held stand-by)",
+        "why: the database schema changes from 6.10.0 to 7.0.0",
+        "effect on users: the API pauses once for about 2.6 s, as the rehearsal estimates; "
+        "VMs keep running",
+        "estimated duration: about 6 minutes, without soaks and approvals",
+        "to decide: whether you accept 1 warning",
     ]
-    rows = tuple(PlanRow(n, "", *step, "", 3, 3, 2) for n, step in enumerate(steps, start=1))
-    view = PlanView("roll lab", "surge", "same schema", "6.10.0", "6.10.5", rows)
-    text = shown(view, monkeypatch)
-    for part in ("is a follower", "one at a time", "it will lead", "30 records", "70 records"):
-        assert text.count(part) == 1
-    assert shown(view, monkeypatch, verbose=True).count("one at a time") == 4
+    assert len(lines) <= 24
+    detailed = shown(view, monkeypatch, verbose=True)
+    for detail in ("6.10.0_to_7.0.0.rb", "/etc/one/6.conf", "/etc/cron.d/purge"):
+        assert detail in detailed
+        assert detail not in "".join(lines)
+    assert {"effect", "short_reason"}.isdisjoint(json.loads(to_json(view)))
 
 
 def wide_views():

@@ -5,10 +5,17 @@ from onebaton.rollout.numbers import StepNumbers
 PLAN = ("seed", "hosts:1", "cut", "hosts:1")
 
 
-def test_repeated_and_unplanned_steps_do_not_shift_the_numbers():
-    numbers = StepNumbers(PLAN)
-    taken = ("seed", "seed", "restart", "hosts:1", "cut", "hosts:1")
-    assert [*map(numbers.label, taken)] == ["[1/4]", "[1/4]", "[+]", "[2/4]", "[3/4]", "[4/4]"]
+def label(*taken):
+    return " ".join(map(StepNumbers(PLAN).label, taken))
+
+
+def test_a_repeated_step_keeps_its_number():
+    assert label("seed", "seed", "hosts:1", "cut", "hosts:1") == "[1/4] [1/4] [2/4] [3/4] [4/4]"
+
+
+def test_skipped_and_unplanned_steps_leave_no_gap():
+    assert label("seed", "cut", "hosts:1") == "[1/4] [2/3] [3/3]"
+    assert label("seed", "restart", "hosts:1") == "[1/4] [2/5] [3/5]"
 
 
 def test_a_resumed_run_continues_them():
