@@ -124,19 +124,10 @@ test-schedules: needs-unit ## Run simulated rollouts with injected faults (SEEDS
 	@$(BIN)/python -m tests.simulation --seeds $(SEEDS)
 	@$(BIN)/python -m tests.simulation --seeds $(SEEDS) --federated
 
-# The files of each suite. One that no list names belongs to NODE_TESTS.
-REAL = tests/contract tests/integration tests/standin
-named = $(wildcard $(foreach name,$(1),$(addsuffix /test_$(name).py,$(REAL))))
 MAIN_PATH = tests/e2e/test_main_path.py
-DATABASE_TESTS = $(call named,migrator premigration_tables raft_log* repair row_sync scrub)
-PLATFORM_TESTS = $(call named,platform aws_* bake data_disk kvm layers module released_state s3_* \
-    seed_through_s3 store terraform)
-# Checks the AWS calls that PLATFORM_TESTS have recorded, so it runs after them.
-PERMISSIONS = tests/integration/test_rights.py
-TOOL_TESTS = tests/integration/pipelines $(call named,completion examples hooks_and_webhook release \
-    report_page restic secret_command setup site startup)
-NODE_TESTS = $(REAL) \
-    $(addprefix --ignore=,$(DATABASE_TESTS) $(PLATFORM_TESTS) $(PERMISSIONS) $(TOOL_TESTS))
+NODE_TESTS = tests/contract tests/integration tests/standin
+# Checks the AWS calls that the other tests of the platforms have recorded, so it runs after them.
+PERMISSIONS = tests/platforms/test_rights.py
 
 USUAL = -m "not long" --no-loadscope-reorder --durations 10 --durations-min 20
 PARTS = .cache/test-parts/$@
@@ -151,7 +142,7 @@ summarize = awk '$(SUMMARY)' $(PARTS)/*; test ! -e $(PARTS)/failed
 # The zone has the machine to itself: its elections depend on timing.
 test: setup lint ## Lint; unit, simulation and database tests; a roll, a cut-over and a rollback
 	@rm -rf $(PARTS) && mkdir -p $(PARTS)
-	@$(call part,unit,tests/simulation $(DATABASE_TESTS) tests/unit -n 2 $(USUAL))
+	@$(call part,unit,tests/simulation tests/database tests/unit -n 2 $(USUAL))
 	@$(call part,zone,$(MAIN_PATH) $(USUAL))
 	@$(summarize)
 
@@ -165,17 +156,17 @@ test-nodes: setup ## Test the scripts that run on nodes and hypervisors, and the
 
 test-platforms: setup ## Test Packer, Terraform and S3 with podman, libvirt and a mock of AWS
 	@rm -rf .cache/aws-calls
-	@$(BIN)/pytest $(PLATFORM_TESTS) -n 3 $(USUAL)
+	@$(BIN)/pytest tests/platforms --ignore=$(PERMISSIONS) -n 3 $(USUAL)
 	@$(BIN)/pytest $(PERMISSIONS)
 
 test-tools: setup ## Test the pipelines, restic, the HTML report, the manual's site and the wheel
-	@$(BIN)/pytest $(TOOL_TESTS) -n 2 $(USUAL)
+	@$(BIN)/pytest tests/tools -n 2 $(USUAL)
 
 test-faults: setup ## Inject real faults into two local zones, then run the tests marked `long`
 	@$(SETUP) runners
 	@rm -rf $(PARTS) && mkdir -p $(PARTS)
 	@$(call part,faults,tests/faults -n 2 --durations 0 --durations-min 20)
-	@$(call part,long,tests/e2e $(REAL) -m long -n 2 --no-loadscope-reorder --durations 0 --durations-min 20)
+	@$(call part,long,tests/e2e $(NODE_TESTS) tests/database tests/platforms tests/tools -m long -n 2 --no-loadscope-reorder --durations 0 --durations-min 20)
 	@$(summarize)
 
 test-kvm: setup ## Upgrade three emulated virtual machines on two libvirt hosts; not part of any other target

@@ -12,17 +12,10 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from tests.contract import objectstore, terraform_provider
-from tests.contract.objectstore import ObjectStore
 from tests.standin.harness import SECRET, HarnessError, MariaDB, mariadb, zone
 
 ENDPOINTS = "ONEBATON_CONTRACT_ENDPOINTS"
 AUTH_FILE = "ONEBATON_CONTRACT_AUTH_FILE"
-
-
-def pytest_report_header() -> str:
-    """Which AWS provider the tests of Terraform run with."""
-    return f"terraform's AWS provider: {terraform_provider.aws_provider().words}"
 
 
 @pytest.fixture(scope="session")
@@ -33,24 +26,6 @@ def private_mariadb() -> Iterator[MariaDB]:
             yield database
     except HarnessError as error:
         pytest.fail(str(error), pytrace=False)
-
-
-@pytest.fixture(scope="session")
-def object_service(aws_calls: Path) -> Iterator[ObjectStore]:
-    """An S3-compatible service on loopback."""
-    with objectstore.serving(aws_calls / "state") as service:
-        yield service
-
-
-@pytest.fixture
-def objects(
-    object_service: ObjectStore, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> Iterator[ObjectStore]:
-    """The service in fair weather, with an empty bucket, and keys for it."""
-    objectstore.give_keys(monkeypatch, tmp_path)
-    object_service.clear()
-    yield object_service
-    object_service.faults = iter(())
 
 
 @pytest.fixture(scope="session")

@@ -20,8 +20,8 @@ from pathlib import Path
 import pytest
 from tests.e2e.lab import Lab
 from tests.e2e.running import run
-from tests.integration.pipelines.runner import git
-from tests.integration.pipelines.service import REPOSITORY, Service, serving
+from tests.tools.pipelines.runner import git
+from tests.tools.pipelines.service import REPOSITORY, Service, serving
 
 TOKEN, AUTHOR = "only-for-tests", "github-actions[bot]"
 TIMEOUT_S = 2400

@@ -10,7 +10,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from urllib.parse import parse_qs, urlsplit
 
-from tests.integration.pipelines.runner import git
+from tests.tools.pipelines.runner import git
 
 REPOSITORY = "cloud/zones"
 #: Items per page, regardless of the request.

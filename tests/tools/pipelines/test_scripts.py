@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from tests.integration.pipelines.runner import (
+from tests.tools.pipelines.runner import (
     FAKE_ONEBATON,
     Result,
     Runner,
@@ -17,7 +17,7 @@ from tests.integration.pipelines.runner import (
     git,
     read_yaml,
 )
-from tests.integration.pipelines.service import REPOSITORY, Service, serving
+from tests.tools.pipelines.service import REPOSITORY, Service, serving
 
 pytestmark = pytest.mark.integration
 

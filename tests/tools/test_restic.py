@@ -94,7 +94,7 @@ def test_a_dump_that_breaks_off_is_not_stored(restic: Restic, dump: str):
 def test_a_run_that_is_killed_stores_no_part_of_a_log(tmp_path: Path, restic: Restic):
     begun = tmp_path / "begun"
     code = (
-        "import sys, pathlib; from tests.integration.test_restic import printing, repository; "
+        "import sys, pathlib; from tests.tools.test_restic import printing, repository; "
         "repository(pathlib.Path(sys.argv[1]), 'lab').save('/log', printing(sys.argv[2]), at=0, "
         "tags={})"
     )

@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from tests.integration.pipelines.runner import create_repository, init, read_yaml
+from tests.tools.pipelines.runner import create_repository, init, read_yaml
 
 pytestmark = pytest.mark.integration
 
