@@ -48,9 +48,9 @@ def _confirm(context: Context) -> None:
 
 
 def find_begun(context: Context, world: World) -> DesiredState | None:
-    """What the unfinished rollout was to reach; ``None`` if there is none.
+    """Return the state that the unfinished rollout was to reach; ``None`` if there is none.
 
-    Its image need not be in the catalogue any more: nodes are known by its digest.
+    The rollout's image need not be in the catalogue any more: nodes are recognised by its digest.
     """
     record, desired = context.notes.rollout.load(), Target(context).desired_or_unbaked
     if record is None:
@@ -65,7 +65,10 @@ def find_begun(context: Context, world: World) -> DesiredState | None:
 
 
 def plan_abort(context: Context, begun: DesiredState, world: World) -> Plan:
-    """The remaining steps; RefusedError if there is no safe way back, or no old image."""
+    """Plan the remaining steps of the abort.
+
+    :raises RefusedError: if there is no safe way back, or the old image no longer exists.
+    """
     if begun.strategy != "swap":
         return repair.plan_abort(begun, world)
     former = repair.find_former(begun, world)

@@ -48,7 +48,8 @@ Probed = Literal["nothing", "vip", "servers"]
 class Change:
     """A run that holds the zone's lock.
 
-    :param command: its words without options, which resume it after an interruption.
+    :param command: the words of the command, without options. The same command resumes the run
+        after an interruption.
     """
 
     def __init__(self, context: Context, lock: ZoneLock, command: str) -> None:
@@ -97,16 +98,20 @@ class Change:
 
     @cached_property
     def alert(self) -> str:
-        """The hypervisors that cannot run the zone's drivers. Read it when the run has ended."""
+        """The alert about hypervisors that cannot run the zone's drivers.
+
+        The value is cached, so read it only when the run has ended.
+        """
         if self.context.config.clone is None and self.recorder.ending != "interrupted":
             with contextlib.suppress(OnebatonError):
                 return read_alert(self.context, observe_once(self.context))
         return ""
 
     def carry_out(self, world: World, decide: Callable[[World], Plan]) -> bool:
-        """Take the steps while the servers are probed; returns whether there were any.
+        """Take the steps while the servers are probed; return whether there were any.
 
-        The first plan comes before the probe writes to the zone, as it may be refused, or empty.
+        The first plan is made before the probe writes to the zone, because that plan may be refused
+        or empty.
         """
         if not decide(world).steps:
             self.recover(world)
@@ -146,11 +151,14 @@ class Change:
         listeners: Sequence[Listener] = (),
         inherits_stop: bool = False,
     ) -> Iterator[Runner]:
-        """A report is kept even if the block fails or is interrupted.
+        """Yield a runner that is connected to this run's lock, journal and probe.
 
-        :param probed: ``servers`` includes the virtual IP. A zone that is probed has users: their
-            operations are guarded before a leader change, and recovered after it.
-        :param inherits_stop: an earlier request to stop applies too; not for a part of a step.
+        A report is kept even if the block fails or is interrupted.
+
+        :param probed: what is probed; ``servers`` includes the virtual IP. A zone that is probed
+            has users: their operations are guarded before a leader change, and recovered after it.
+        :param inherits_stop: whether an earlier request to stop also applies to this runner. Do not
+            set it for a runner that takes a part of a step.
         """
         context, resume = self.context, self.resume_command
         ctx = self._make_locked_context()
@@ -180,7 +188,10 @@ class Change:
                     raise
 
     def _recover_after_failure(self, runner: Runner) -> None:
-        """A cut that was rolled back has interrupted operations too."""
+        """Recover the operations that a failed step has interrupted, if the zone has a leader.
+
+        Even a cut that was rolled back has interrupted operations.
+        """
         context = self.context
         try:
             if (world := observe_once(context)).leader and not world.cutting:
@@ -222,7 +233,10 @@ class Change:
         return tuple(self.cloud.warnings)
 
     def verify_federation(self, notes: Sequence[str]) -> None:
-        """Raise a CloudError unless the zones are in sync; ``notes`` are for its report."""
+        """Raise a CloudError unless the zones are in sync.
+
+        :param notes: for the report of a failure.
+        """
         retry = self.context.options.command_line("verify")
         with self.reporting_failure(retry, notes):
             if failures := self.context.role.verify()[0]:
@@ -246,7 +260,7 @@ class Change:
     def report(
         self, title: str, *, notes: Sequence[str] = (), nothing: Sequence[str] = ()
     ) -> ReportView:
-        """The run's report; it is kept with the state if anything was done.
+        """Build the run's report, and keep it with the state if anything was done.
 
         :param nothing: the notes of a run that had nothing to do.
         :raises StrandedError: if an interrupted operation is left to the operator.
@@ -261,7 +275,7 @@ class Change:
 
     @contextlib.contextmanager
     def reporting_failure(self, resume: str = "", notes: Sequence[str] = ()) -> Iterator[None]:
-        """Keep a report if the block fails. Of nested blocks, the outermost does that."""
+        """Keep a report if the block fails. If blocks are nested, the outermost one keeps it."""
         reporter, recorder = self.context.reporter, self.recorder
         is_nested, self._is_reporting = self._is_reporting, True
         try:
@@ -306,7 +320,7 @@ class Change:
 
 
 def _keep_longest(gaps: Iterable[GapRow]) -> tuple[GapRow, ...]:
-    """The longest of each target and kind, if several parts of a run were probed."""
+    """Return the longest gap of each target and kind: a run may be probed in several parts."""
     longest: dict[tuple[str, str], GapRow] = {}
     for gap in gaps:
         if gap.longest_s > longest.setdefault((gap.target, gap.kind), gap).longest_s:
@@ -370,7 +384,7 @@ def guard_cloud(context: Context, command: str) -> CloudGuard | None:
 
 
 def update_prometheus(context: Context, world: World) -> list[str]:
-    """Returns warnings."""
+    """Update the targets of Prometheus if the image includes it; return warnings."""
     if prometheus.PACKAGE not in context.config.image.packages:
         return []
     context.reporter.progress("updating the targets of Prometheus")
@@ -383,7 +397,10 @@ def name_run(context: Context, command: str) -> str:
 
 
 def require_no_clone(context: Context, what: str) -> None:
-    """Refuse a clone: ``what`` (a plural) belong to the zone that it copies."""
+    """Refuse to run on a clone.
+
+    :param what: a plural noun for the things that belong to the zone that the clone copies.
+    """
     if (clone := context.config.clone) is not None:
         raise RefusedError(
             f"{context.config.zone.name} is a clone, and {what} are {clone.of}'s",

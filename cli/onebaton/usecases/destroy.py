@@ -8,6 +8,10 @@ from onebaton.usecases.change import begin_change
 
 
 def destroy_zone(context: Context) -> str:
+    """Destroy every node with all its data, and forget the zone's unfinished changes.
+
+    The operator has to confirm with the zone's name, and the run holds the zone's lock.
+    """
     context.platform.check()
     zone, notes = context.config.zone.name, context.notes
     names = ", ".join(node.spec.name for node in context.platform.nodes())
@@ -30,7 +34,10 @@ def destroy_zone(context: Context) -> str:
 
 
 def _has_leftovers(context: Context) -> bool:
-    """An earlier run may have been killed after it destroyed the last node."""
+    """Whether the platform or the state still holds something to remove.
+
+    An earlier run may have been killed after it destroyed the last node.
+    """
     notes, cutover = context.notes, context.notes.cutover.load()
     is_cutting = cutover is not None and cutover.is_switching
     pending = context.platform.pending([])

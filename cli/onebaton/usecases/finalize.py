@@ -18,6 +18,12 @@ from onebaton.views import ReportView
 
 
 def finalize(context: Context) -> ReportView:
+    """Make the last cut-over final, and destroy the old nodes, after a confirmation.
+
+    The plan is refused unless the new zone is complete and healthy, and the old nodes are stopped
+    and masked. No rollback is possible afterwards.
+    """
+
     def decide(world: World) -> Plan:
         return plan_finalize(world, context.config.zone.size)
 
@@ -66,7 +72,10 @@ def _describe_hosts(context: Context, world: World) -> Iterator[str]:
 
 
 def _check_old_front_ends(context: Context, world: World) -> frozenset[int]:
-    """Run the pre-flight of the hypervisors that have waited for this; returns their ids."""
+    """Run the pre-flight of the old front-ends that are hypervisors; return their host ids.
+
+    Their upgrade has waited for ``finalize``. The set is empty if no wave is needed.
+    """
     if not context.config.upgrades_hosts or world.last_cutover is None:
         return frozenset()
     upgrade = observe_hosts(context, world, "finalize", leader_of(world).version)

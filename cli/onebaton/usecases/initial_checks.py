@@ -29,7 +29,13 @@ class InitialChecks:
     lacking: Collection[str] | None
 
     def is_current(self, valid_s: float, despite: Sequence[str] = ()) -> bool:
-        """Whether it is recent, and no hook and no other kind of step has run since."""
+        """Whether the results of the checks still count.
+
+        They count if they are younger than ``valid_s``, no hook is configured, and no step has run
+        since.
+
+        :param despite: kinds of steps that may have run.
+        """
         context = self.change.context
         hooks = context.config.stages.hooks
         is_recent = context.clock.monotonic() - self.at < valid_s
@@ -50,7 +56,13 @@ def _refuse_additions(
     known: Collection[str],
     taken: Sequence[Undecided] | None,
 ) -> None:
-    """``taken`` is an inventory that is still current."""
+    """Refuse if the old servers have gained a file or package that the new nodes lack.
+
+    Items whose loss the operator has accepted are ignored.
+
+    :param known: the items that the new nodes already lacked when the rollout began.
+    :param taken: an inventory that is still current; with ``None``, a new one is taken.
+    """
     context = change.context
     members = tuple(member for member in world.members if not _is_new(member.node, desired))
     if taken is None:

@@ -23,6 +23,11 @@ from onebaton.views import ReportView
 
 
 def replace_node(context: Context, node: str) -> ReportView:
+    """Destroy the machine ``node``, and create a new one from the same image.
+
+    The operator confirms first if there is a machine to destroy. A machine that an unfinished
+    rollout will replace anyway is only removed.
+    """
     context.platform.check()
     world, desired = observe(context), Target(context).desired_or_unbaked
     if (removal := _choose_removal(context, desired, world, node)) is not None:
@@ -89,7 +94,7 @@ def _remove_lost(context: Context, node: str, decide: Callable[[World], Plan]) -
 
 
 def _confirm(context: Context, node: str, plan: Plan) -> None:
-    """List the steps; there is no question if the old machine is gone already."""
+    """List the steps, and ask for confirmation unless the old machine is gone already."""
     for step in plan.steps:
         context.reporter.note(f"to be done: {step}")
     if any(isinstance(step, Destroy | Fence | Discard) for step in plan.steps):
@@ -103,7 +108,8 @@ def _choose_machine(
     noted = context.notes.replacement.load()
     if noted is not None and noted.name == node:
         return noted
-    # If it still serves, nothing was taken from it yet: another one may be more urgent.
+    # If the noted machine still serves, its replacement has removed nothing yet, and replacing
+    # another machine may be more urgent.
     serves = noted is not None and any(
         member.health is Health.HEALTHY
         and member.node is not None

@@ -56,7 +56,12 @@ _EFFECTS = {
 def roll_back(
     context: Context, *, discard: bool = False, reviewed: RollbackGuard | None = None
 ) -> ReportView:
-    """A ``reviewed`` rollback is not confirmed, and never discards a write."""
+    """Roll back the last cut-over, or resume an interrupted rollback.
+
+    :param discard: discard the writes since the cut, instead of keeping them.
+    :param reviewed: the guard of a reviewed plan. A reviewed rollback asks for no confirmation, and
+        never discards a write.
+    """
     if reviewed:
         command = "rollout"
     elif discard:
@@ -108,8 +113,11 @@ def roll_back(
 def _check_old_servers(
     context: Context, world: World, record: CutoverRecord, method: Method
 ) -> Sequence[str]:
-    """Refuses if the cloud would not work on them. Shows the warnings, and returns them."""
-    # A run that resumes may be in the downtime, and the first one has shown them.
+    """Check the old servers, and show and return the warnings.
+
+    :raises RefusedError: if the writes are kept, and the cloud would not work on the old servers.
+    """
+    # A run that resumes may be in the downtime, and the first run has shown the warnings.
     if record.state is CutoverState.ROLLING_BACK:
         return ()
     found: list[Finding] = []
@@ -165,7 +173,11 @@ def _return_to_new(context: Context, world: World, command: str, confirm: Confir
 def _choose_method(
     context: Context, world: World, record: CutoverRecord, command: str, *, discard: bool
 ) -> Method:
-    """Refuses unless every loss is accepted, and shows the losses."""
+    """Choose whether the rollback keeps the writes, discards them, or only restarts servers.
+
+    Before writes are discarded, the losses are shown, and the rollback is refused unless every loss
+    is accepted.
+    """
     reasons: Sequence[str] = ()
     if record.rollback is not None:
         kind = record.rollback.method
@@ -203,7 +215,10 @@ def _repair(context: Context, host: SshTarget, rows: Collection[Row]) -> Repaire
 
 
 def _explain_discarding(context: Context, world: World, record: CutoverRecord) -> Sequence[str]:
-    """Empty if the writes can be kept. A lost connection is an error, and never a reason."""
+    """List the reasons why the writes cannot be kept; the list is empty if they can.
+
+    A lost connection raises an error, and never counts as a reason to discard writes.
+    """
     try:
         obstacles = find_obstacles(context, world, record)
     except ClientEndedError:
@@ -216,7 +231,10 @@ def _explain_discarding(context: Context, world: World, record: CutoverRecord) -
 
 
 def _has_old_started(world: World, record: CutoverRecord) -> bool:
-    """By themselves, or in a rollback of an earlier onebaton. Their databases are in use then."""
+    """Whether an old server runs again during the cut-over, so that its database is in use.
+
+    It has started by itself, or in a rollback by an earlier version of onebaton.
+    """
     return record.is_switching and any(f.oned_active for f in old_machines(world, record).values())
 
 
@@ -234,7 +252,10 @@ def _require_unchanged(context: Context, record: CutoverRecord | None) -> None:
 
 
 def _restore_drivers(change: Change, earlier: Sequence[str]) -> Sequence[str]:
-    """The hosts keep their new packages, with which the old drivers run. Returns notes."""
+    """Put the old release's drivers back on the hypervisors; return notes.
+
+    The hosts keep their new packages, because the old drivers work with them.
+    """
     if not Records(change.context.store).is_rolling_back:
         return follow_up_drivers(change, every=True)[1]
     run = HostRun(change)

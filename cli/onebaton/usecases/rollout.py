@@ -127,7 +127,10 @@ def approve_and_resume(
 
 
 def _may_wait(decision: Decision) -> bool:
-    """Once the leader is changing, the zone is completed before any hypervisor is examined."""
+    """Whether the plan can wait while the hypervisors are examined.
+
+    Once the leader is changing, it cannot: the zone is completed first.
+    """
     staged = decision.staged
     return not staged.must_continue and (decision.leader_change is not None or not staged.remaining)
 
@@ -178,7 +181,7 @@ class Rollout:
         )
 
     def _list_lacking(self) -> tuple[str, ...] | None:
-        """What the first plan of this rollout has shown as missing on the new nodes."""
+        """List what the first plan of this rollout has shown as missing on the new nodes."""
         earlier, examined = self._earlier, self._decision.examined
         is_resumed = earlier is not None and earlier.build == self._build
         if earlier is not None and is_resumed and earlier.lacking is not None:
@@ -186,7 +189,7 @@ class Rollout:
         return tuple(found.item for found in examined.checkup.undecided) if examined else None
 
     def has_work(self) -> bool:
-        """Steps are left, or an earlier run stopped after its last one."""
+        """Whether steps are left, or an earlier run stopped after its last step."""
         context, decision, cloud = self._context, self._decision, self._change.cloud
         is_resumed = self._earlier is not None and self._earlier.build == self._build
         progress = context.notes.stages.load()
@@ -222,7 +225,7 @@ class Rollout:
             self._change.take_steps(partial(plan_renewal, self._context))
 
     def take_steps(self) -> bool:
-        """Returns ``False`` if the run stopped between two stages."""
+        """Take the planned steps; return ``False`` if the run stopped between two stages."""
         desired, guard = self._decision.desired, self._guard
         with self._change.open_runner(
             lambda world: guard.decided(world, plan_roll(desired, world)),
@@ -266,7 +269,10 @@ class Rollout:
             self._notes += repair_after_migration(self._context, rehearsal.fsck_caused)
 
     def update_hypervisors(self) -> bool:
-        """Returns ``False`` if that was interrupted."""
+        """Upgrade the hypervisors, or update only their drivers.
+
+        :returns: ``False`` if the update was interrupted.
+        """
         if self._context.config.upgrades_hosts:
             self._hosts.upgrade(self._image.version, self._guard.hosts)
             outcome, self._driver_notes = "done", tuple(self._hosts.notes)

@@ -48,9 +48,10 @@ class CheckCloud(StageStep):
             )
 
     def _is_deferred(self, cloud: CloudGuard, staged: StagedPlan) -> bool:
-        """A run that resumes with the hypervisors checks its new nodes after their waves.
+        """Whether the check of the new nodes is put off until after the hypervisors' waves.
 
-        An earlier run has seen them pass, and the waves would outdate another result.
+        It is put off in a run that resumes with the hypervisors. An earlier run has seen the nodes
+        pass, and the waves would make a new result outdated.
         """
         decision, options = self.initial.decision, self.initial.change.context.options
         begins_with_hosts = decision.leader_change == 0 and bool(decision.waves[0])
@@ -62,8 +63,9 @@ class CheckCloud(StageStep):
 
 @dataclass
 class RestartChangedNodes(StageStep):
-    """As early as possible, because each old server that is retired weakens the quorum.
+    """Restarts the new followers whose configuration has changed since their start.
 
+    They restart as early as possible, because each old server that is retired weakens the quorum.
     In a cut-over, the cut restarts the stand-by and the waiting servers.
     """
 
@@ -79,7 +81,9 @@ class RestartChangedNodes(StageStep):
 
 @dataclass
 class UpgradeHypervisors(LeaderChangeStep):
-    """Their packages, under the old leader, whose drivers run with them.
+    """Upgrades the hypervisors' packages while the old leader still leads.
+
+    The old leader's drivers work with the new packages.
 
     :param only: the hosts of a reviewed plan.
     """
@@ -103,9 +107,10 @@ class UpgradeHypervisors(LeaderChangeStep):
 
 @dataclass
 class UpdateNewNodes(LeaderChangeStep):
-    """They get what the old leader has now: after all long waits, and after a postponement.
+    """Gives the new nodes what the old leader has now.
 
-    The trials come first, so that no edit is missed while they run.
+    This happens after all long waits, and again after a postponement. The trials run first, so that
+    an edit that is made during the trials is not missed.
     """
 
     initial: InitialChecks
