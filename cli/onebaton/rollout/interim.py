@@ -1,9 +1,9 @@
-"""Interim steps: work between two planned steps, which the observed world cannot call for.
+"""Interim steps: work between two planned steps that cannot be planned from the observed world.
 
 No plan can know what users will be doing, whether a check passes, or when an approval comes. So the
-runner gets a list of these steps, and takes them in their order before each planned step and after
-the last. Each does nothing unless it is due. One that took time has the runner observe again, and
-the list restarts.
+runner gets a list of interim steps, and takes them in their order before each planned step and
+after the last. An interim step does nothing unless it is due. If it took time, the runner observes
+again, and starts the list from the beginning.
 """
 
 from abc import ABC, abstractmethod
@@ -25,10 +25,13 @@ class NextAction(Enum):
 class InterimStep(ABC):
     @abstractmethod
     def run(self, world: World, plan: Plan) -> NextAction:
-        """``plan`` has the steps that are left, and is empty after the last."""
+        """Do this step's work if it is due, and tell the runner how to continue.
+
+        :param plan: the steps that are left; it is empty after the last step.
+        """
 
     def finish_before_pause(self, world: World) -> None:  # noqa: B027 - most steps leave nothing
-        """An interim step has stopped the run: do what must not wait for the next one."""
+        """Do what must not wait for the next run, after an interim step has stopped this run."""
 
 
 def take_interim_steps(steps: Sequence[InterimStep], world: World, plan: Plan) -> NextAction:

@@ -35,7 +35,7 @@ from onebaton.views import StepRow
 COMPARED_S = 3600.0
 #: If the comparison took longer than this, the zone is observed again.
 FRESH_S = 2.0
-#: Limit between two steps, if followers lag each time.
+#: How often the zone is observed between two steps at most, if followers lag each time.
 MAX_OBSERVATIONS = 5
 
 
@@ -51,7 +51,7 @@ class Runner:
     """Executes a plan.
 
     :param stop: set once the operator, or a cancelled pipeline, asked the run to stop.
-    :param numbers: if the steps are a part of a larger plan.
+    :param numbers: the numbering of the whole plan, if the steps are a part of a larger one.
     """
 
     ctx: StepContext
@@ -212,7 +212,10 @@ class Runner:
 
     @contextlib.contextmanager
     def _journalled(self, stopped: str, step_id: str = "") -> Iterator[None]:
-        """Write errors to the journal; ``stopped`` is the message if the operator interrupts."""
+        """Write the block's errors to the journal.
+
+        :param stopped: the message of the error that is raised if the operator interrupts.
+        """
         try:
             yield
         except PostponedError:

@@ -68,8 +68,8 @@ class StagedPlan:
         """Whether the next step must not wait.
 
         True if no server leads, if a cut-over has begun and no new server serves yet, or if the
-        step removes a stopped server or brings back one that is down: that still counts as a voter,
-        and weakens the quorum.
+        step removes a stopped server or brings back one that is down. Such a server still counts as
+        a voter, and weakens the quorum.
         """
         if self.world.leader is None or self.world.cutting:
             return True
@@ -146,8 +146,8 @@ def _brings_back(step: Step, world: World) -> tuple[Member, ...]:
 def _assign(works: Sequence[Stage | None], stages: tuple[Stage, ...]) -> tuple[Stage, ...]:
     """Assign each step to the earliest stage that it, or any step after it, does work for.
 
-    Steps without a stage of their own (retire a server, destroy a node) so belong to the stage of
-    a later step: one by one, old followers leave between two joins.
+    So a step without a stage of its own (retire a server, destroy a node) belongs to the stage of a
+    later step. With the strategy one-by-one, for example, old followers leave between two joins.
     """
     found: list[Stage] = []
     earliest = len(stages) - 1

@@ -39,7 +39,10 @@ class EndStage(StageStep):
 
 @dataclass
 class PauseAfterStage(StageStep):
-    """``--until``; ``finish_command`` resumes the rollout to its end."""
+    """Stops the run after the stage that ``--until`` names.
+
+    :param finish_command: the command that resumes the rollout to its end.
+    """
 
     until: Stage | None
     numbers: StepNumbers
@@ -57,7 +60,10 @@ class PauseAfterStage(StageStep):
 
 
 class BeginStage(StageStep):
-    """Raises RefusedError if a hook refuses, or no window is open."""
+    """Begins the next stage: checks its approval and maintenance window, and runs its hook.
+
+    :raises RefusedError: if the hook refuses, or no window is open.
+    """
 
     def take(self, staged: StagedPlan) -> NextAction:
         if not staged.remaining:
@@ -90,8 +96,8 @@ class BeginStage(StageStep):
     def _needs_approval(self, stage: Stage, staged: StagedPlan) -> bool:
         """Whether an approval is required, and none was given for exactly the steps left now."""
         progress = self.staging.progress
-        # An earlier stage may have been skipped, because an election happened by itself: if it
-        # needed an approval, that is asked for now.
+        # An earlier stage may have been skipped, because an election happened by itself. If the
+        # skipped stage needed an approval, the approval is asked for now.
         passed = staged.stages[: staged.stages.index(stage)]
         asked = {stage, *(other for other in passed if not progress.has_entered(other))}
         # After a cut the zone has only one server until the second one joins: do not wait then.
@@ -122,7 +128,7 @@ class BeginStage(StageStep):
 
 
 def explain_closed(windows: Sequence[Window], at: float) -> str | None:
-    """When the next window opens; ``None`` if one is open, or none is configured."""
+    """Say when the next window opens; ``None`` if one is open, or none is configured."""
     if not windows or any(window.is_open(at) for window in windows):
         return None
     opens, window = min(((w.opens_next(at), w) for w in windows), key=lambda pair: pair[0])

@@ -15,7 +15,10 @@ from onebaton.rollout.notices import Notice, Notify
 
 @dataclass(slots=True)
 class StageHooks:
-    """Of the run with the name ``run``."""
+    """Runs the operator's hooks around the stages, and notifies the webhook.
+
+    :param run: the name of the run.
+    """
 
     run: str
     desired: DesiredState

@@ -21,7 +21,8 @@ class WaitForOperations(LeaderChangeStep):
 
     def take(self, staged: StagedPlan) -> NextAction:
         if self._has_passed:
-            # Only the new nodes were updated since. The planned step looks again itself.
+            # Since the wait passed, only the new nodes were updated. The planned step checks the
+            # operations again itself.
             self._has_passed = False
             return NextAction.GO
         action = self._wait(staged.remaining[0], staged)
@@ -29,7 +30,10 @@ class WaitForOperations(LeaderChangeStep):
         return action
 
     def _wait(self, stage: Stage, staged: StagedPlan) -> NextAction:
-        """On timeout, ask for approval."""
+        """Wait for the operations that the leader change would abort.
+
+        On timeout, ask for an approval, unless the configuration allows interrupting them.
+        """
         allowed_s, guard = self.staging.settings.interrupt_after_s, self.ctx.guard
         if self._quiet_until is None:
             self._quiet_until = self.ctx.clock.monotonic() + (allowed_s or QUIET_S)

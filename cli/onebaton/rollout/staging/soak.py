@@ -18,8 +18,8 @@ from onebaton.views import StageRow
 
 class SoakZone(StageStep):
     def take(self, staged: StagedPlan) -> NextAction:
-        # Only the stage begun last may need a soak: those of earlier ones are over, or were
-        # configured too late.
+        # Only the stage that was begun last may need a soak. The soaks of earlier stages are over,
+        # or were configured too late.
         entered = self.staging.progress.entered
         last = entered[-1].stage if entered else None
         if last is not None and last in staged.over and self._soak(last, staged.world):
@@ -81,7 +81,7 @@ class SoakZone(StageStep):
             raise self._unhealthy(soak, problem)
 
     def _unhealthy(self, soak: Soak, problem: str) -> StepFailedError:
-        """Build the error; the next run restarts the soak."""
+        """Forget the soak, so that the next run restarts it, and build the error."""
         self.staging.note.save(replace(self.staging.progress, soak=None))
         watched_s = self.ctx.clock.now() - soak.since
         return StepFailedError(

@@ -23,7 +23,10 @@ WATCH_EVERY_S = 5.0
 
 @dataclass(frozen=True, slots=True)
 class Staging:
-    """One run of a rollout; ``approve_command`` approves the next stage and continues."""
+    """The state that the interim steps of one run share.
+
+    :param approve_command: the command that approves the next stage and continues.
+    """
 
     runner: Runner
     desired: DesiredState
@@ -61,7 +64,10 @@ class Staging:
 
 @dataclass
 class StageStep(InterimStep):
-    """It is skipped while the leader is changing, or a server is down for its swap."""
+    """An interim step that works with the stages of a rollout.
+
+    It is skipped while the leader is changing, or while a server is down for its swap.
+    """
 
     staging: Staging
 
@@ -82,7 +88,7 @@ class StageStep(InterimStep):
 
 
 class LeaderChangeStep(StageStep):
-    """It is taken only right before the step that changes the leader."""
+    """An interim step that is taken only right before the step that changes the leader."""
 
     def run(self, world: World, plan: Plan) -> NextAction:
         is_next = bool(plan.steps) and plan.steps[0].stage in WINDOW_STAGES

@@ -23,7 +23,10 @@ FIRST_TERM = 1
 def start_outside(
     ctx: StepContext, host: SshTarget, server: Server, servers: Sequence[Server], *, preferred: bool
 ) -> None:
-    """Begin to start an unlisted waiting server; ``servers`` is the list after all joins."""
+    """Configure an unlisted server, and begin to start it as a waiting server.
+
+    :param servers: the zone's list as it will be after all joins.
+    """
     ctx.configure(host, server.id, servers, preferred=preferred)
     ctx.frontends.service.start_waiting(host, server, term=FIRST_TERM, future=servers)
 
@@ -49,10 +52,11 @@ def is_waiting_as(
 def list_server(ctx: StepContext, leader: Member, host: SshTarget, server: Server) -> None:
     """Add a waiting server to the zone, if it is running and ready at this moment.
 
-    It counts for the quorum at once. If the zone has one server, or one that is down, no write is
-    acknowledged without it. So this is checked here, for every server, whatever was planned.
+    The server counts for the quorum at once. If the zone has one server, or one that is down, no
+    write is acknowledged without the new server. So its readiness is checked here, for every
+    server, whatever was planned.
 
-    :raises StepFailedError: if it is not ready, or gets another id; it is stopped then.
+    :raises StepFailedError: if the server is not ready, or gets another id; it is stopped then.
     """
     ctx.role.prepare_addition(leader)
     term = require_leads(ctx, leader.server).term
@@ -73,7 +77,7 @@ def list_server(ctx: StepContext, leader: Member, host: SshTarget, server: Serve
 
 
 def _require_ready(ctx: StepContext, server: Server, term: int) -> None:
-    """Check that it answers at the endpoint that will be listed, and cannot depose the leader."""
+    """Check that the server answers at its future endpoint, and cannot depose the leader."""
     try:
         own = ctx.api.raft_status(server.endpoint)
     except UnavailableError as error:

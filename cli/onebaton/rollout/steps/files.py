@@ -19,19 +19,21 @@ from onebaton.rollout.steps.quiet import PostponedError
 
 #: What may be left to copy right before or in the downtime: 10 s at 1 Gbit/s.
 LAST_COPY_KIB = 1 << 20
-#: Of copies ahead, and of the whole step while more than that is left.
+#: The limit for rounds of copying ahead, and for attempts of the whole step while more than
+#: ``LAST_COPY_KIB`` is left.
 ATTEMPTS = 3
 
 
 @dataclass
 class FileHandOver:
-    """The leader's files are only read, so a failed leader change has nothing to undo.
+    """Copies the files on the leader's own disk to its successor, in rounds.
 
-    The first round compares everything. Later ones look only at what has changed since.
+    The first round compares everything. Later rounds look only at what has changed since. The
+    leader's files are only read, so a failed leader change has nothing to undo.
 
-    :param is_follower: the successor can be elected at any moment. So what guests write to stays
-        hidden there until :meth:`reveal`.
-    :param unfenced: a block in which the successor reaches its network file systems.
+    :param is_follower: whether the successor can be elected at any moment. If so, the files that
+        guests write to stay hidden on the successor until :meth:`reveal`.
+    :param unfenced: opens a block in which the successor reaches its network file systems.
     """
 
     mover: Mover
@@ -47,7 +49,8 @@ class FileHandOver:
     def include_shared(self, *, also_empty: bool) -> None:
         """Also send what the leader has on shared storage, and the successor on its own disk.
 
-        :param also_empty: otherwise an empty directory is taken for a mount that is missing.
+        :param also_empty: include directories that are empty on the successor. Without it, an empty
+            directory is taken for a missing mount.
         """
         disks = self.mover.disks
         own = disks.find_own(self.successor, disks.list_files(self.leader, names=()).shared)
@@ -56,7 +59,10 @@ class FileHandOver:
         self._also, self._stamps = own, None
 
     def copy_ahead(self) -> None:
-        """While the zone serves. What drivers are writing is left for a later round."""
+        """Copy the files while the zone serves.
+
+        Files that drivers are writing are left for a later round.
+        """
         self.mover.prepare_failovers([self.successor])
         with self.unfenced():
             self.mover.require_outside_files([self.leader], self.successor, self.leader)
@@ -65,7 +71,10 @@ class FileHandOver:
                     break
 
     def copy_logs(self) -> None:
-        """Before the change, and again after it for the lines that were written meanwhile."""
+        """Copy the leader's logs to the successor.
+
+        Call it before the leader change, and again after it for the lines written meanwhile.
+        """
         self.mover.copy_logs(self.leader, self.successor)
 
     def require_little_left(self) -> None:
@@ -96,7 +105,9 @@ class FileHandOver:
         )
 
     def catch_up(self, recheck: Callable[[], bool]) -> None:
-        """Right before an election, which waits for no copy.
+        """Copy in rounds until nothing differs, or else postpone the step.
+
+        This runs right before an election, because the election does not wait for a copy.
 
         :param recheck: returns whether an operation may have ended since the last round.
         """
@@ -116,11 +127,11 @@ class FileHandOver:
             changed = self._list_changed(disks.read_stamps(self.leader, self._also))
             disks.put_in_use([copy for copy in self._hidden if copy.entry.name not in changed])
         except OnebatonError as error:
-            # The election comes first. Afterwards, the database says which of them are current.
+            # The election comes first. Afterwards, the database says which copies are current.
             self.mover.reporter.warn(f"{self.successor.name} gets its disks late: {error.message}")
 
     def finish(self, time_left: Callable[[], float]) -> None:
-        """While neither server runs: the successor gets all that no driver is changing."""
+        """Copy all remaining files that no driver is changing, while neither server runs."""
         for _ in range(MAX_ROUNDS):
             if not (differing := self._send(time_left())):
                 return
@@ -130,7 +141,10 @@ class FileHandOver:
         return {name for name, _ in stamps.items() ^ (self._stamps or {}).items()}
 
     def _send(self, timeout_s: float = ROUND_TIMEOUT_S) -> str:
-        """Take one round; returns the objects that differed. Only a round without any is proof."""
+        """Copy one round, and return a description of the objects that differed.
+
+        Only a round in which nothing differed proves that the successor has everything.
+        """
         disks, leader = self.mover.disks, self.leader
         stamps = disks.read_stamps(leader, self._also)
         names = None if self._stamps is None else self._list_changed(stamps)

@@ -32,9 +32,11 @@ from onebaton.rollout.steps.step import (
 )
 
 #: How long the old leader accepts no new requests before it is killed. In that time all earlier
-#: ones reach every follower (12 to 18 ms a record), so that none is ahead of the chosen server.
+#: requests reach every follower (12 to 18 ms a record), so that no follower is ahead of the chosen
+#: server.
 DRAIN_S = 0.2
-#: How many records the chosen server may lack when the drain begins: so many arrive during it.
+#: How many records the chosen server may lack when the drain begins. That many records reach it
+#: during the drain.
 IN_SYNC_RECORDS = 8
 
 
@@ -206,7 +208,8 @@ def prove_nothing_lost(ctx: StepContext, old: SshTarget, new: SshTarget) -> str 
         reached = ctx.frontends.raft.log_position(new).last_applied
         details = [f"{old.name} applied record {last}, {new.name} only {reached}"]
         if reached >= last:
-            # There is nothing to ship, but this is refused if the new leader has another record.
+            # There is nothing to ship, but ship_log refuses if the new leader has a different
+            # record at this index.
             ctx.frontends.raft.ship_log(new, old, up_to=last)
             return "no acknowledged write lost"
     except (UnavailableError, DeadlineError) as error:

@@ -62,7 +62,7 @@ class Join(Step):
     :param preferred: give it the shorter election timeout, so that it wins the one election.
     :param source: name of the machine that the log is copied from.
     :param later: nodes that will join after it; it is informed of them at its start.
-    :param together: whether those are seeded, and are started at the same time.
+    :param together: whether the ``later`` nodes are seeded, and are started at the same time.
     """
 
     stage = "joined"
@@ -134,7 +134,8 @@ class Join(Step):
         own, servers = coming[0], (*listed, *coming)
         if not is_waiting_as(ctx, host, own, servers, preferred=self.preferred):
             self._start_together(ctx, world, listed, coming)
-        # The records of a slow start are shipped during it. A failure shows in the node's own join.
+        # Records that are written during a slow start are shipped meanwhile. If that fails for a
+        # node, the failure shows in that node's own join.
         ship = partial(ctx.frontends.raft.ship_log, source, keep_list=True)
         ctx.frontends.service.wait_admissible(
             host,
@@ -171,7 +172,7 @@ class Join(Step):
         wait_until_released(ctx, host)
 
     def _restart(self, world: World) -> Restart | None:
-        """The step to take instead if it is a member already, and has heard from the leader."""
+        """Return a Restart if the node is a member already, and has heard from the leader."""
         member = next((m for m in world.members if m.host.name == self.node), None)
         if member is None or (member.facts is not None and member.facts.has_no_voting_peers):
             return None
@@ -235,7 +236,10 @@ def _watching(ctx: StepContext, world: World, host: SshTarget) -> StepContext:
 
 
 def _knowing(situation: Situation, member: Member, joined: Server) -> Member:
-    """A member that was informed of the joined server at its start, in this term, now knows it."""
+    """Predict the member after a join: it knows the joined server if it was informed of it.
+
+    The member must have been informed at its own start, in the current term.
+    """
     term = situation.leader.raft.term if situation.leader and situation.leader.raft else None
     foreseen = replace(joined, foreseen_in=term).known_as
     if member.facts is None or foreseen not in member.facts.known_servers:
@@ -245,11 +249,11 @@ def _knowing(situation: Situation, member: Member, joined: Server) -> Member:
 
 
 def _others_listed(ctx: StepContext, leader: Member, host: SshTarget) -> tuple[Server, ...]:
-    """The zone's servers without the one that joins, which is deleted if it is listed.
+    """Delete the joining server from the zone if it is listed, and return the other servers.
 
     A leader talks only to servers that it knew as a candidate (docs/opennebula.md, "Known
-    servers"). If the leader changed just when this server was listed, the new leader may never talk
-    to it. So it has to be deleted, and added again.
+    servers"). If the leader changed just when the joining server was listed, the new leader may
+    never talk to it. So the server has to be stopped, deleted, and added again.
     """
     servers = ctx.api.zone(leader.server.endpoint).servers
     unheard = [peer for peer in servers if peer.endpoint == ctx.endpoint(host.address)]
@@ -280,8 +284,9 @@ def _require_followed(ctx: StepContext, leader: Server, source: SshTarget) -> No
 def _note_known(ctx: StepContext, world: World, host: SshTarget) -> None:
     """Record on the machines that the joined server knows the zone, and which members know it.
 
-    Members that were informed of it at their start may have forgotten it: a server that stands for
-    election rereads its list. So it is recorded only for those that are still in the same term.
+    Members that were informed of the server at their start may have forgotten it, because a member
+    that stands for election rereads its list. So the server is recorded as known only on members
+    that are still in the same term.
     """
     leader = leader_of(world).server
     term = require_leads(ctx, leader).term
@@ -302,9 +307,9 @@ def _note_known(ctx: StepContext, world: World, host: SshTarget) -> None:
 class Restart(FollowerStep):
     """Bring the log of a listed follower up to date, and start or restart it.
 
-    It was parked or swapped, it has handed over, or its join was interrupted. Or it runs, and does
-    not know the servers that joined after its start, needs another election timeout, or was given
-    another configuration.
+    A stopped follower needs this step after it was parked or swapped, after it has handed over, or
+    after its join was interrupted. A running follower needs it if it does not know the servers that
+    joined after its start, needs another election timeout, or was given another configuration.
 
     :param source: name of the machine that the log is copied from: a follower, if there is one.
     """
@@ -423,7 +428,8 @@ class ResetElectionTimeout(Step):
     def apply(self, ctx: StepContext, world: World) -> None:
         member = member_named(world, self.node)
         if member.facts is not None and member.facts.premigrated is not None:
-            # The node comes last: as long as it has its stage, this step is planned again.
+            # This node is settled last: as long as it is marked as pre-migrated, this step is
+            # planned again.
             others = (m for m in world.members if m is not member and m.node and m.facts)
             on_all([other.host for other in others], ctx.copies.settle)
             ctx.copies.settle(member.host)

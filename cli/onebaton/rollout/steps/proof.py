@@ -31,15 +31,17 @@ HOOK_S = 10.0
 
 
 def _require_reached(ctx: StepContext, leader: SshTarget, host: SshTarget, server: Server) -> None:
-    """Check that the leader's machine and a new server's reach each other, before that starts.
+    """Check that the machines of the leader and a new server reach each other, before its start.
 
-    A server that the leader does not reach stands for election again and again, and deposes it.
+    A server that the leader does not reach stands for election again and again, and deposes the
+    leader.
     """
     ports = _raft_ports(ctx, server)
     try:
         ctx.wait_for(
             f"{leader.name} and {host.name} to reach each other",
-            # The new machine first: it announces its address, which another may have had before.
+            # The new machine probes first: that announces its address, which another machine may
+            # have had before.
             lambda: _probe(ctx, host, leader, ports) or _probe(ctx, leader, host, ports),
             timeout_s=ctx.timeouts.election_s,
         )
@@ -65,7 +67,7 @@ def require_reached_now(
 
 
 def _raft_ports(ctx: StepContext, server: Server) -> tuple[int, ...]:
-    """Raft uses gRPC if a server is listed with such an endpoint."""
+    """Return the ports that Raft uses: also gRPC, if the server has such an endpoint."""
     return (ctx.port, GRPC_PORT) if server.grpc else (ctx.port,)
 
 
@@ -199,7 +201,7 @@ def wait_for_slow_followers(ctx: StepContext, world: World) -> bool:
 
 
 def _is_slow(member: Member) -> bool:
-    """Whether it is not healthy, although it runs and shows no sign of an election."""
+    """Whether a member is not healthy, although it runs and shows no sign of an election."""
     if member.health is Health.HEALTHY or member.facts is None or not member.facts.oned_active:
         return False
     if member.raft is None:
@@ -267,7 +269,10 @@ def wait_one_vip_holder(ctx: StepContext, expected: SshTarget) -> None:
 
 
 def require_same_secrets(ctx: StepContext, source: SshTarget, *targets: SshTarget) -> None:
-    """A listed server with other secrets deposes the leader (docs/opennebula.md, "Secrets")."""
+    """Check that the targets have the same secrets as the source.
+
+    A listed server with other secrets deposes the leader (docs/opennebula.md, "Secrets").
+    """
     digests = on_all([source, *targets], ctx.frontends.secrets.secret_digest)
     for target in targets:
         if digests[source] is None or digests[target] != digests[source]:
@@ -304,7 +309,7 @@ def require_parity(
 ) -> None:
     """Compare two databases, table by table, when both have applied the log up to the same index.
 
-    :param resolution: of the TablesDifferError; by default, the remedy for a new node.
+    :param resolution: the remedy in the TablesDifferError; by default, the one for a new node.
     """
 
     def poll() -> bool | Pending:
@@ -396,10 +401,10 @@ def require_parity_after_catch_up(
 #: The log is copied in rounds until one has no more records than this; Raft replicates the rest.
 SMALL_ROUND_RECORDS = 20
 MAX_ROUNDS = 10
-#: A round that has at least this share of the one before is as small as rounds get: each holds what
-#: was written during the one before.
+#: If a round has at least this share of the previous round's records, rounds have stopped
+#: shrinking: each round holds what was written during the previous one.
 NO_SMALLER = 0.7
-#: A round with more than this many times the records of the one before: the zone writes too fast.
+#: If a round has more than this many times the previous round's records, the zone writes too fast.
 RUNAWAY_FACTOR = 1.5
 
 

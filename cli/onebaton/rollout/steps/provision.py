@@ -50,7 +50,11 @@ class Provision(Step):
         return not running.issuperset(self.nodes)
 
     def apply(self, ctx: StepContext, world: World) -> None:
-        """In one change: without any node, the platform would remove the network too."""
+        """Create the nodes, and re-create those of them that are stopped.
+
+        Both happen in one change, because the platform would remove the network too if no node were
+        left in between.
+        """
         nodes = ctx.platform.nodes()
         stopped = {node.spec.name for node in nodes if node.state is NodeState.STOPPED}
         recreate = stopped & {spec.name for spec in self.nodes}
@@ -126,6 +130,8 @@ class Seed(Step):
 
 @dataclass(frozen=True, slots=True)
 class Destroy(Step):
+    """Destroy these nodes with their disks; refused while one of them is a member of the zone."""
+
     names: tuple[str, ...]
 
     @property
@@ -139,14 +145,17 @@ class Destroy(Step):
         return without_nodes(situation.world, self.names)
 
     def check(self, ctx: StepContext, world: World) -> bool:
-        """Refuse if one of them is a member: it may hold data that others lack."""
+        """Refuse if one of the nodes is a member: it may hold data that others lack."""
         members = {member.host.name for member in ctx.observe().members}
         if still := ", ".join(sorted(members & set(self.names))):
             raise RefusedError(f"still in the zone: {still}")
         return bool(self._left(ctx))
 
     def apply(self, ctx: StepContext, world: World) -> None:
-        """Keep the other nodes; none may be left only if the zone runs on foreign machines."""
+        """Destroy the nodes, and keep all others.
+
+        Destroying the last node is refused, unless the zone runs on foreign machines.
+        """
         kept = desired_nodes(ctx.platform.nodes(), gone=self.names)
         if not kept and not ctx.observe().members:
             raise RefusedError(

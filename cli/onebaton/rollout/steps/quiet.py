@@ -12,10 +12,13 @@ class PostponedError(OnebatonError):
 
 
 class OperationGuard:
-    """This one waits for nothing, as is right for a zone without users.
+    """Protects running operations during a leader change.
 
-    :ivar may_interrupt: after a short wait, the leader changes whatever is running.
-    :ivar postponed_for: the operations for which that was last postponed.
+    This base class waits for nothing, which is right for a zone without users.
+
+    :ivar may_interrupt: whether the leader changes after a short wait, even if operations run.
+
+    :ivar postponed_for: the operations for which the leader change was last postponed.
     """
 
     may_interrupt = False
@@ -26,16 +29,22 @@ class OperationGuard:
         return ""
 
     def quiesce(self, world: World, successor: str) -> AbstractContextManager[Callable[[], bool]]:
-        """If the block stops the leader, its drivers finish their work.
+        """Open a block in which the leader can be stopped while its drivers finish their work.
 
-        What can be paused is paused during the block, and awaited operations get a short time.
-        The block gets a function that looks again, and returns whether it had to wait.
-        Both raise PostponedError, or RefusedError if the drivers are no longer kept.
+        What can be paused is paused during the block, and awaited operations get a short time to
+        end. The block gets a function that checks the operations again, and returns whether it had
+        to wait.
+
+        Both this method and that function may raise PostponedError, or RefusedError if the drivers
+        are no longer kept.
         """
         return nullcontext(lambda: False)
 
     def hold_results(self) -> bool:
-        """In that block: let no further operation end. Returns whether any may just have ended."""
+        """Let no further operation end; return whether any may just have ended.
+
+        Call it inside the block of :meth:`quiesce`.
+        """
         return False
 
     def deliver(self, world: World) -> None:

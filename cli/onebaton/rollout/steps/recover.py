@@ -39,7 +39,10 @@ def _is_idle(member: Member) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Recover(Step):
-    """Restart a leader without a quorum alone; ``failed`` is ``None`` if already removed."""
+    """Restart a leader that has lost its quorum as the zone's only server.
+
+    :param failed: the second server; ``None`` if it was removed already.
+    """
 
     is_urgent = True
     server: Server

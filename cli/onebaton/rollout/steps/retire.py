@@ -64,7 +64,8 @@ class Retire(FollowerStep):
     def apply(self, ctx: StepContext, world: World) -> None:
         host, leader = host_of(world, self.server), leader_of(world).server
         _wait_held_by_others(ctx, leader, self.server)
-        # Nothing looks at an adopted machine once it has left the zone.
+        # Collect the local files now: nothing looks at an adopted machine once it has left the
+        # zone.
         ctx.mover.collect(Machines.of(world, leader_of(world).host))
         # The hand-over has stopped the old leader already.
         is_stopped = any(m.host == host and is_stopped_and_masked(m) for m in world.members)
@@ -82,9 +83,9 @@ class Retire(FollowerStep):
 class Fence(FollowerStep):
     """Destroy a server's machine that does not answer, then delete the server.
 
-    In this order, because its ``oned`` may still run, and would force elections once it is deleted.
-    It may also have confirmed records that another server lacks: these are waited for. The server
-    can come back only on a new machine.
+    The machine goes first, because its ``oned`` may still run, and would force elections once the
+    server is deleted. The server may also have confirmed records that another server lacks, so the
+    step first waits until a majority has them. The server can come back only on a new machine.
     """
 
     node: str

@@ -159,7 +159,7 @@ class StepContext:
         interval_s: float = 0.5,
         through_refusals: bool = False,
     ) -> T:
-        """As ``waiting.wait_for``; a server that does not answer is retried.
+        """Poll as ``waiting.wait_for`` does, and retry if a server does not answer.
 
         :param through_refusals: also retry if a server refuses, as all do during an election.
             Otherwise a refusal, e.g. of a wrong password, ends the wait.
@@ -350,7 +350,7 @@ def inventory_sources(world: World, besides: Container[SshTarget] = ()) -> list[
 
 
 def host_of(world: World, server: Server) -> SshTarget:
-    """The machine of a server, even if that is no member any more."""
+    """Return the machine of a server, even if the server is no longer a member."""
     hosts = {member.server: member.host for member in world.members}
     return hosts.get(server) or machine_of(server, world.nodes)
 
@@ -497,7 +497,10 @@ def stopped_member(member: Member) -> Member:
 def leading_alone(
     situation: Situation, server: Server, facts: FrontEndFacts, *, index: int, preferred: bool
 ) -> Member:
-    """The only server of a zone; ``index`` is that of the last record in its log."""
+    """Predict the only server of a zone, as its leader.
+
+    :param index: the index of the last record in its log.
+    """
     return Member(
         server,
         Health.HEALTHY,
