@@ -15,7 +15,11 @@ def arm_auto_restart(
     incoming: Sequence[SshTarget] = (),
     after_s: float,
 ) -> None:
-    """The ``incoming`` servers start if the successor was released in time, else the others."""
+    """Arrange for one generation to start by itself if this run dies in the downtime.
+
+    The ``incoming`` servers start if the successor was released in time; otherwise the ``outgoing``
+    servers start. A host on which this cannot be arranged gets a warning.
+    """
     hosts = [*outgoing, *incoming]
     on_all(hosts, ctx.auto_restart.cancel_auto_restart)
     host_keys = ctx.auto_restart.open_decision(successor)

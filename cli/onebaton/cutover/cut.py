@@ -92,7 +92,8 @@ class Cut:
             self.old.stop_and_mask(self.downtime)
             if self.new.read_facts().oned_active:
                 self.method.release()
-            # Also if it runs: its node may have restarted it, and its warm-up has to be ended.
+            # Start it even if it runs: its node may have restarted it, and then its warm-up has to
+            # be ended.
             self.new.start()
             self.new.wait_until_leading()
         self.finish()

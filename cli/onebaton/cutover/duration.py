@@ -19,19 +19,24 @@ _PARTS = {
 }
 #: Typical seconds of a step's observations and proofs, and of all checks of the cloud.
 STEP_S, CHECKS_S = 6.0, 60.0
-#: Of a wave of hypervisors, until a run has measured one.
+#: Typical seconds of a wave of hypervisors, used until a run has measured one.
 TYPICAL_S = {"hypervisors": 90.0, "drivers": 45.0}
 
 
 @dataclass(frozen=True, slots=True)
 class Durations:
-    """The rehearsal counts first, as it had today's database; then ``earlier`` runs, by kind."""
+    """Estimates how long steps take, from a rehearsal and from earlier runs.
+
+    The rehearsal counts first, because it used today's database.
+
+    :param earlier: the seconds that earlier runs measured, by kind of step.
+    """
 
     rehearsal: RehearsalView | None = None
     earlier: Mapping[str, float] = field(default_factory=dict)
 
     def estimate(self, step_ids: Sequence[str]) -> float | None:
-        """``None`` without steps, or if too little was measured."""
+        """Estimate the seconds for these steps; ``None`` without steps or enough measurements."""
         seconds = [self._of_kind(one.partition(":")[0]) for one in step_ids]
         return sum(filter(None, seconds)) if seconds and None not in seconds else None
 

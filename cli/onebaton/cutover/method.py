@@ -50,7 +50,7 @@ class CutMethod(ABC):
         return nullcontext()
 
     def prepare_election(self) -> None:  # noqa: B027 - offline, the new server is not running yet
-        """Right before the downtime."""
+        """Prepare the new server's election, right before the downtime begins."""
 
     @abstractmethod
     def finish_migration(self, index: int) -> None:
@@ -61,9 +61,13 @@ class CutMethod(ABC):
         """Let the new server win an election, even if this run dies."""
 
     def complete_others(self) -> None:  # noqa: B027 - an offline migration has no other copies
-        """After the downtime."""
+        """Complete the copies on the other new nodes, after the downtime."""
 
     def discard(self) -> None:
+        """Kill ``oned`` on the other new nodes; remove the new leader's copy and the record.
+
+        Call it only after the cut was rolled back, when the old generation serves again.
+        """
         on_each(self.others, partial(self.ctx.frontends.service.cut_off_leader, drain_s=0.0))
         forget(self.ctx, [self.new.host])
 

@@ -36,7 +36,11 @@ class NewLeader:
         return self.ctx.frontends.facts(self.host)
 
     def is_leading(self) -> bool:
-        """Asks on the node: a firewall may block its API for this machine, but not for clients."""
+        """Whether the new server leads.
+
+        The server is asked on its own node, because a firewall may block its API for this machine,
+        but not for clients.
+        """
         own = self.ctx.standby.held_status(self.host)
         return own is not None and own.state is RaftState.LEADER
 
@@ -134,7 +138,8 @@ class NewLeader:
             # Only the new server has these writes, so it keeps serving.
             self.ctx.standby.start(self.host)
             raise StepFailedError(f"{self.server.name} has accepted writes", resolution=remedy)
-        # If this run dies now, the old servers start by themselves, although this one was released.
+        # Mark the cut as abandoned: if this run dies now, the old servers start by themselves,
+        # although the new server was released.
         with suppress(OnebatonError):
             self.ctx.auto_restart.abort_cut(self.host)
 

@@ -41,7 +41,7 @@ class OldGeneration:
         return self.servers[self.leader]
 
     def stop_and_mask(self, downtime: Downtime) -> None:
-        """From here on no write is acknowledged."""
+        """Stop and mask all old servers. From here on, no write is acknowledged."""
         others = tuple(host for host in self.hosts if host != self.source)
         with downtime.timed("old servers stopped and masked"):
             self.ctx.frontends.service.freeze(self.source, others, drain_s=DRAIN_S)

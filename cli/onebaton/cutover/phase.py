@@ -25,7 +25,10 @@ class Phase(Enum):
 
 @dataclass(frozen=True, slots=True)
 class CutFacts:
-    """:param is_abandoned: the new node has allowed the old servers to restart."""
+    """What was observed of both generations during a cut.
+
+    :param is_abandoned: whether the new node has allowed the old servers to restart.
+    """
 
     new: FrontEndFacts
     is_abandoned: bool

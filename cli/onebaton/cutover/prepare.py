@@ -27,8 +27,8 @@ from onebaton.rollout.steps.step import (
 from onebaton.util.plural import plural
 
 COMPLETE_STAGES = (PremigrationStage.MIGRATED, PremigrationStage.HELD)
-#: After a batch with at most this many log records a copy counts as in sync. Steady writes may
-#: never allow that, because the start of the migrator alone takes 1.6 s.
+#: After a batch with at most this many log records, a copy counts as in sync. Under steady writes a
+#: batch may never be so small, because the start of the migrator alone takes 1.6 s.
 TINY_BATCH_RECORDS = 40
 #: A stand-by is restarted if the zone's settings changed during its start.
 MAX_STARTS = 3
@@ -36,7 +36,10 @@ MAX_STARTS = 3
 
 @dataclass(frozen=True, slots=True)
 class Prepare(Step):
-    """Migrate copies ahead on all targets in parallel, from the follower ``source``; read-only."""
+    """Migrate copies ahead on all targets in parallel, and bring them up to date.
+
+    :param source: name of the follower that the changes come from; it is only read.
+    """
 
     stage = "prepared"
     source: str = field(compare=False)
@@ -115,11 +118,11 @@ class Hold(Step):
         source = host_named(world, self.source)
         others = [host_named(world, name) for name in self.others]
         start_followers(ctx, server, others)
-        # The cut looks again at what has changed during this start.
+        # One start is enough: the cut checks again what has changed during this start.
         hold(ctx, source, host, server, production=servers, max_starts=1)
 
     def verify(self, ctx: StepContext, world: World) -> None:
-        """Wait for the end of its warm-up, for which there is no time in the cut-over."""
+        """Wait until the stand-by has ended its warm-up: the cut has no time for that."""
         wait_until_candidate(ctx, host_named(world, self.node))
 
 
@@ -134,10 +137,14 @@ def future_server(ctx: StepContext, host: SshTarget, old: Zone, world: World) ->
 
 
 def keeping_in_sync(ctx: StepContext, world: World) -> AbstractContextManager[None]:
-    """While other steps run, the premigrated copies follow the zone: the cut has less to do."""
+    """Return a block during which the premigrated copies keep following the zone.
+
+    Other steps run in that block, and the cut has less to do afterwards.
+    """
     names = (name for name, facts in world.node_facts.items() if stage_of(facts) in COMPLETE_STAGES)
     hosts = [host_named(world, name) for name in names]
-    # Without a log, a round reads the whole database, however recent the last one is.
+    # Without a log, following is useless: each round reads the whole database, however recent the
+    # previous round is.
     if not hosts or world.leader is None or world.solo is not None or world.kept_servers:
         return nullcontext()
     return ctx.copies.keeping_in_sync(world.leader.host, hosts, timeout_s=ctx.timeouts.catch_up_s)

@@ -70,11 +70,14 @@ KEPT_LINES = 1000
 
 @dataclass(slots=True)
 class Rehearsal:
-    """One rehearsal of one image; ``retry_command`` repeats it, for messages.
+    """One rehearsal of one image.
 
-    :param isolate: fences the node off from a server, and from all else, and stops its jobs.
-    :param revision: of its node; negative.
-    :param try_workloads: on a server's release and on the node's; it gives ``None`` in a clone.
+    :param retry_command: the command that repeats the rehearsal, for messages.
+    :param isolate: fences the node off from a server and from everything else, and stops the node's
+        jobs.
+    :param revision: the revision of the rehearsal's node; it is negative.
+    :param try_workloads: tries the workloads on a server's release and on the node's release. It
+        returns ``None`` in a clone.
     """
 
     ctx: StepContext
@@ -123,7 +126,7 @@ class Rehearsal:
         desired = replace(self.desired, strategy="surge")
         situation = Situation(desired, self.ctx.observe())
         if kept := situation.world.kept_servers:
-            # The next nodes would have their addresses.
+            # The next new nodes would have the addresses of the kept servers.
             names = ", ".join(server.name for server in kept)
             raise RefusedError(
                 "the last cut-over is neither final nor rolled back",
@@ -148,7 +151,10 @@ class Rehearsal:
         return situation
 
     def _clear_leftovers(self, situation: Situation) -> bool:
-        """Clear earlier rehearsals, and a stand-by in the new node's place; True if any existed."""
+        """Clear earlier rehearsals, and discard a stand-by in the new node's place.
+
+        :returns: whether there was anything to clear.
+        """
         spec, is_cleared = _choose_place(situation), False
         for node in situation.world.nodes:
             name, facts = node.spec.name, situation.world.node_facts.get(node.spec.name)
@@ -182,7 +188,8 @@ class Rehearsal:
                 resolution="Creating a node would replace them too. Start them, or let a rollout "
                 "finish, then rehearse again.",
             )
-        # A rollout's node in its place has production's volumes and services.
+        # A rollout's node in the same place is destroyed first, because it has production's volumes
+        # and services.
         in_place = (node.spec for node in situation.world.nodes if node not in others)
         blockers = tuple(other.name for other in in_place if identity(other) != identity(spec))
         # A machine that is down is replaced, so its facts do not apply to the new one.
@@ -248,7 +255,10 @@ class Rehearsal:
     # The copies
 
     def _catch_up(self, source: SshTarget, host: SshTarget, what: str) -> None:
-        """Ship the zone's log until the replica is in sync; ``what`` is for the report."""
+        """Ship the zone's log until the replica is in sync.
+
+        :param what: the name of this part in the report.
+        """
         begin = self.ctx.clock.monotonic()
         records = ship_until_caught_up(self.ctx, source, host)
         self.watch.since(begin, f"{what} ({records} records)", is_detail=True)
@@ -301,7 +311,8 @@ class Rehearsal:
     ) -> RehearsalView:
         """Migrate one copy ahead and one whole, compare them, and run ``oned`` on the latter."""
         ctx, migrations, watch = self.ctx, self.migrations, self.watch
-        # Before any migration: the first one creates files that later ones leave alone.
+        # Read the files before any migration: the first migration creates files that later ones
+        # leave alone.
         files = migrations.secret_files(host)
         failed = self._premigrate(host)
         # Production's writes in the meantime have to be transferred in batches.
@@ -498,7 +509,11 @@ class Rehearsal:
 
 
 def _choose_place(situation: Situation) -> NodeSpec:
-    """That of an earlier rehearsal's node, so that it is used or replaced; else the first one."""
+    """Choose the name and address of the rehearsal's node.
+
+    The place of an earlier rehearsal's node is preferred, so that this node is reused or replaced.
+    Otherwise it is the place of the first new node.
+    """
     desired = situation.desired
     earlier = {node.spec.address for node in situation.world.nodes if node.spec.revision < 0}
     places = (desired.specs(slot)[0] for slot in desired.slots)
@@ -575,7 +590,7 @@ _ELECTION_S = 1.0
 
 
 def estimate_offline(*, upgrade_s: float, start_s: float) -> tuple[PartRow, ...]:
-    """The offline migration's parts between the stop of the old servers and the first write."""
+    """Estimate the parts of an offline migration, from the old servers' stop to the first write."""
     return (
         _STOP,
         PartRow("the last log records", 0.7, _MEASURED_BEFORE),
@@ -589,7 +604,10 @@ def estimate_offline(*, upgrade_s: float, start_s: float) -> tuple[PartRow, ...]
 def estimate_standby(
     *, records_s: float, batch_s: float, preferred_s: float
 ) -> tuple[PartRow, ...]:
-    """The held stand-by's parts. Only a source without a log takes longer with more rows."""
+    """Estimate the parts of the downtime with a held stand-by.
+
+    More rows make it longer only if the source has no log.
+    """
     election_s = max(_ELECTION_S, preferred_s)
     return (
         _STOP,

@@ -29,7 +29,10 @@ class _Favourite:
 def start_servers(
     ctx: StepContext, servers: Mapping[Server, SshTarget], generation: str
 ) -> dict[Server, SshTarget]:
-    """Returns those that run, which are a majority."""
+    """Start a generation's servers, and return those that run.
+
+    :raises StepFailedError: if they are not a majority.
+    """
     answers = on_each(
         list(servers.values()),
         lambda host: ctx.frontends.service.start(host, timeout_s=ctx.timeouts.start_s),
@@ -53,7 +56,10 @@ def start_servers(
 def wait_until_serving(
     ctx: StepContext, servers: Sequence[Server], started: Sequence[Server], leader_id: int
 ) -> Server:
-    """Returns the leader; of servers with equal logs, ``leader_id`` is preferred."""
+    """Wait until the servers have elected a leader and accept a write; return the leader.
+
+    :param leader_id: the server that is preferred among servers with equal logs.
+    """
     favourite = _end_warm_up(ctx, started, leader_id)
     leader = ctx.wait_for(
         "the started servers to elect a leader",
@@ -89,10 +95,10 @@ def _end_warm_up(ctx: StepContext, started: Sequence[Server], leader_id: int) ->
 def _hold_back_rivals(
     ctx: StepContext, seen: Mapping[Server, RaftStatus], favourite: _Favourite
 ) -> None:
-    """Restart the others' election timers, until the favourite stands for election.
+    """Restart the other servers' election timers, until the favourite stands for election.
 
-    A slow start uses up their warm-up, and only the favourite may have the leader's files. They
-    refuse these heartbeats once they know of a later term.
+    A slow start uses up the others' warm-up, and the favourite may be the only server that has the
+    leader's files. The others refuse these heartbeats once they know of a later term.
     """
     if (own := seen.get(favourite.server)) is None or own.term != favourite.term:
         return

@@ -72,7 +72,7 @@ def one_schema(situation: Situation) -> Iterator[Finding]:
 
 
 def catalogue_consistent(situation: Situation) -> Iterator[Finding]:
-    """No server of the target image is in the zone: it could not run on the zone's schema."""
+    """Check that no server of the target image is in the zone: it could not run on its schema."""
     if situation.new:
         yield Finding(
             "catalogue-wrong",
@@ -84,7 +84,7 @@ def catalogue_consistent(situation: Situation) -> Iterator[Finding]:
 
 
 def not_newer(situation: Situation) -> Iterator[Finding]:
-    """The image's schema is not older than the zone's, as migrators cannot go back."""
+    """Check that the image's schema is not older than the zone's: migrators cannot go back."""
     schema, required = situation.schema, situation.desired.image.schema
     if schema is None or any(True for _ in not_older(situation)):
         return
@@ -157,7 +157,10 @@ def rehearsed(situation: Situation) -> Iterator[Finding]:
 
 
 def losses_accepted(situation: Situation) -> Iterator[Finding]:
-    """Each table that loses rows was accepted by name, as a migrator may drop rows silently."""
+    """Check that each table that loses rows was accepted by name.
+
+    A migrator may drop rows silently.
+    """
     cut = situation.desired.cut
     if cut.rehearsal is not None:
         yield from refuse_losses(cut.rehearsal, cut.accepted.tables)
@@ -217,7 +220,7 @@ def downtime_within_limit(situation: Situation) -> Iterator[Finding]:
 
 
 def log_retention_suffices(situation: Situation) -> Iterator[Finding]:
-    """The zone's log keeps what is written while copies are seeded and migrated."""
+    """Check that the zone's log keeps what is written while copies are seeded and migrated."""
     settings, found = situation.world.settings, situation.desired.cut.rehearsal
     budget = find_log_window(situation)
     if settings is None or budget is None or found is None or situation.method == "plain":
@@ -239,7 +242,7 @@ def log_retention_suffices(situation: Situation) -> Iterator[Finding]:
 
 
 def no_kept_generation(situation: Situation) -> Iterator[Finding]:
-    """A second cut-over would prevent the rollback to the kept generation."""
+    """Check that no old generation is kept: a second cut-over would prevent a rollback to it."""
     ours = {address for slot in situation.desired.slots.values() for address in slot}
     kept = [*(node.spec.name for node in situation.kept), *sorted(situation.kept_addresses - ours)]
     if kept:
@@ -346,7 +349,10 @@ def provision_all(situation: Situation) -> Choice | None:
 
 
 def seed_all(situation: Situation) -> Choice | None:
-    """The offline migration seeds only one node: the others' schema would be too old."""
+    """Seed all new nodes for the stand-by, or only the first for the offline migration.
+
+    After an offline migration, the other nodes' schema would be too old.
+    """
     return seed(
         situation, situation.targets if situation.method == "stand-by" else (_first(situation),)
     )

@@ -88,15 +88,23 @@ def _assign_vips(ctx: StepContext, old: SshTarget) -> None:
 
 
 def route_vips_back(ctx: StepContext, old: Mapping[Server, SshTarget]) -> None:
-    """In a rollback to a front-end without Raft, no hook takes the route from the new leader."""
+    """Route the virtual IPs back to an old front-end that runs without Raft.
+
+    Such a front-end has no hook that would take the route from the new leader in a rollback.
+    """
     for server, host in old.items():
         for vip in ctx.vips if server.is_solo else ():
             ctx.platform.route_vip(vip.address, host.address, is_rollback=True)
 
 
 def prepare_solo(ctx: StepContext, old: SshTarget) -> None:
-    """Call this right before the cut: an agent that ``oned`` restarts gets the old address."""
-    # It may have had the virtual IP from the beginning, and a rollback has to restore that.
+    """Assign the virtual IP to a front-end without Raft, and move the monitoring to that IP.
+
+    Call this right before the cut, because a monitoring agent that ``oned`` restarts gets the old
+    address again.
+    """
+    # Assign it again: the machine may have had the virtual IP from the beginning, and a rollback
+    # has to restore that.
     _assign_vips(ctx, old)
     ctx.reporter.progress("moving the hypervisors' monitoring to the virtual IP")
     if failed := ctx.single.move_monitoring(old):
@@ -108,7 +116,11 @@ def prepare_solo(ctx: StepContext, old: SshTarget) -> None:
 
 
 def remove_change_log(ctx: StepContext, old: Mapping[Server, SshTarget]) -> None:
-    """Whatever the setting is now. The log does no harm, so a failure is only a warning."""
+    """Remove the change log and its triggers from an old server without Raft.
+
+    This is done whatever ``rollout.track_changes`` says now. The log does no harm, so a failure is
+    only a warning.
+    """
     for host in (host for server, host in old.items() if server.is_solo):
         try:
             ctx.single.track_changes(host, is_on=False)

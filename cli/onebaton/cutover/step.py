@@ -123,7 +123,10 @@ class CutOver(Step):
             self._choose_method(ctx, world).files.copy_ahead()
 
     def check(self, ctx: StepContext, world: World) -> bool:
-        """An interrupted cut-over is always needed: it is finished or rolled back."""
+        """Whether the cut-over is still needed; refuse if it cannot begin now.
+
+        An interrupted cut-over is always needed: it is finished or rolled back.
+        """
         record = ctx.cutover_note.load()
         if record is not None and record.state is CutoverState.SERVED:
             return False
@@ -161,7 +164,10 @@ class CutOver(Step):
 
 
 def record_cutover(world: World, step: CutOver) -> CutoverRecord:
-    """The old generation's record. An existing one is updated if an old server leads again."""
+    """Return the cut-over's record, which describes the old generation; nothing is saved.
+
+    The record of a cut-over in progress is reused, and updated if an old server leads again.
+    """
     record, leader = world.last_cutover, world.leader
     if record is not None and record.is_switching:
         if leader is None or leader.server not in record.zone.servers:
