@@ -12,22 +12,24 @@ from onebaton.model.node import SshTarget
 from onebaton.node.access.answers import parse_or_raise
 from onebaton.util.lists import grouped
 
-#: For a script that reads the names of all files, or the database's images.
+#: Timeout of a script that reads the names of all files, or the database's images.
 LIST_TIMEOUT_S = 120.0
-#: For one that deletes files, waits until they are on the disk, or reads all history records.
+#: Timeout of a script that deletes files, waits until they are on the disk, or reads all history
+#: records.
 CHANGE_TIMEOUT_S = 1800.0
 #: History records of this age are read again, in case another leader's clock is behind.
 OVERLAP_S = 600
 LOGS = "/var/log/one"
-#: The podman module's ``remove-node.sh`` looks for it.
+#: The podman module's ``remove-node.sh`` looks for this file.
 RELEASED = "/var/lib/one/.onebaton-released"
-#: The image's ``onebaton-hide-disks.service`` runs it.
+#: The image's ``onebaton-hide-disks.service`` runs this script.
 HIDING_SCRIPT = "/var/lib/onebaton/hide-disks"
 
 
 @dataclass(frozen=True)
 class SshDisks(Streaming):
-    #: Of each machine: the history records that were read, and from when on there may be others.
+    #: For each machine: the history records that were read, and the time from which there may be
+    #: unread ones.
     _history: dict[SshTarget, tuple[frozenset[str], int]] = field(default_factory=dict, init=False)
 
     def list_files(

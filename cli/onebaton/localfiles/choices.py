@@ -15,7 +15,10 @@ from onebaton.util.plural import plural
 
 @dataclass(frozen=True)
 class Choices:
-    """``confirm`` asks the operator, and raises an error unless the answer is yes."""
+    """Carries out the operator's decision to use or to discard a version that is set aside.
+
+    :param confirm: asks the operator, and raises an error unless the answer is yes.
+    """
 
     mover: Mover
     machines: Machines
@@ -55,7 +58,12 @@ class Choices:
         return survey, copy
 
     def discard(self, patterns: Sequence[str]) -> None:
-        """Delete the versions of these names, which may contain ``*``."""
+        """Delete the set-aside versions that match these names, after a confirmation.
+
+        A version that the database shows to be current is never deleted.
+
+        :param patterns: names of versions, which may contain ``*``.
+        """
         mover, survey = self.mover, self.mover.survey(self.machines)
         # A current version may only be waiting to be put in use.
         current = {survey.describe(copy).id for copy in survey.list_to_use()}

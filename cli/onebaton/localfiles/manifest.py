@@ -16,13 +16,17 @@ INCOMING = ".onebaton/incoming"
 #: Stays free on the target, whose database may be on the same disk.
 RESERVE_KIB = 512 * 1024
 LARGE_KIB = 16 * 1024
-#: The share of a file that has to be allocated for rsync.
+#: rsync is used only for a file of which at least this share is allocated.
 DENSE = 0.95
 
 
 @dataclass(frozen=True, slots=True)
 class File:
-    """``kind`` is a letter of ``find -type``; ``modified`` has microseconds."""
+    """One file of a manifest.
+
+    :param kind: a letter of ``find -type``.
+    :param modified: the modification time, with microseconds.
+    """
 
     kind: str
     size: int
@@ -34,7 +38,7 @@ class File:
         return self.kind == "f" and self.allocated_kib >= max(LARGE_KIB, DENSE * self.size / 1024)
 
 
-#: By path, which need not be text. A directory comes before its contents.
+#: The files by path; a path need not be text. A directory comes before its contents.
 Manifest = Mapping[bytes, File]
 
 
@@ -49,12 +53,15 @@ def parse_manifest(line: str) -> Manifest:
 
 @dataclass
 class CopyPlan:
-    """Paths, by what is done with them.
+    """The paths of one copy, grouped by what is done with them.
 
-    :ivar discard: what an earlier copy has left in ``INCOMING``, and is of no use.
-    :ivar reuse: by the place on the target that has the same file.
-    :ivar send: by the tool.
-    :ivar written_kib: by how much the target's disk fills up.
+    :ivar discard: useless files that an earlier copy has left in ``INCOMING``.
+
+    :ivar reuse: files that the target has already, by the place where it has them.
+
+    :ivar send: files that have to be sent, by the tool that sends them.
+
+    :ivar written_kib: how much more space the target's disk will use.
     """
 
     discard: list[bytes] = field(default_factory=list)
@@ -64,7 +71,11 @@ class CopyPlan:
 
 
 def plan_copy(wanted: Manifest, present: Mapping[str, Manifest]) -> CopyPlan:
-    """``present`` has the target's files by their place."""
+    """Decide which files to reuse, which to send, and which leftovers to discard.
+
+    :param wanted: the source's files.
+    :param present: the target's files, by their place.
+    """
     plan, incoming = CopyPlan(), present.get(INCOMING, {})
     for path, partial in incoming.items():
         file = wanted.get(path)
@@ -89,7 +100,7 @@ def plan_copy(wanted: Manifest, present: Mapping[str, Manifest]) -> CopyPlan:
 
 
 def _has_file(manifest: Manifest, path: bytes, file: File) -> bool:
-    """Whether it has the same plain file, and not a copy whose holes were filled."""
+    """Whether the manifest has the same plain file, and not a copy whose holes were filled."""
     found = manifest.get(path)
     if file.kind != "f" or found is None or found != file:
         return False

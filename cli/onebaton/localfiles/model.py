@@ -55,12 +55,12 @@ Superseded = Mapping[tuple[str, str], int]
 class Directory:
     """A datastore, or the directory of a marketplace, on one machine.
 
-    :param is_own: it is on the machine's own disk, and not on shared storage.
-    :param entries: the visible ones, by name.
+    :param is_own: whether it is on the machine's own disk, and not on shared storage.
+    :param entries: the visible entries, by name.
     :param superseded: versions that were in use, and that users have then changed, moved to a
         hypervisor or deleted. A version that onebaton took out of use is not among them.
     :param former: names and versions that onebaton 0.3.0 has seen here, and that are gone.
-    :param token: that the previous listing left there, from whichever machine.
+    :param token: the token that the previous listing left there, from whichever machine.
     """
 
     is_own: bool = True
@@ -89,7 +89,7 @@ class Copy:
 
     @property
     def location(self) -> str:
-        """Where it is."""
+        """Where the copy really is, which differs from ``path`` if it is hidden."""
         entry = self.entry
         return f"{self.directory}/{entry.place}/{entry.name}" if entry.is_hidden else self.path
 
@@ -98,7 +98,7 @@ class Copy:
 class Listing:
     """One machine's directories by path, its names and addresses, and the paths it shares.
 
-    :param runs_drivers: its drivers have outlived their leader, and have not finished.
+    :param runs_drivers: whether drivers of a former leader still run on the machine.
     """
 
     host: SshTarget

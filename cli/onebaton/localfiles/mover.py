@@ -86,7 +86,10 @@ class Mover:
             self.gather_on(Machines.of(world, world.leader.host))
 
     def gather_on(self, machines: Machines) -> None:
-        """Settle the files after a leader change. A failure ends the run after its last step."""
+        """Settle the files after a leader change.
+
+        A failure is stored in ``failure``, and ends the run only after its last step.
+        """
         if self.is_clone:
             return
         try:
@@ -133,7 +136,10 @@ class Mover:
                 self.warn(f"{host.name} will not hide its disks after a failover: {error.message}")
 
     def _fetch(self, survey: Survey, leader: SshTarget, copies: Sequence[Copy]) -> set[str]:
-        """Put these in use on the leader; returns the paths that failed, and may be given up."""
+        """Put these copies in use on the leader.
+
+        :returns: the paths that could not be copied, and whose loss the operator has accepted.
+        """
         usage, given_up = survey.usage, set[str]()
         batches = grouped(((c.host, self.accepts(usage.name_loss(c.path))), c) for c in copies)
         for (host, may_fail), batch in batches.items():
@@ -159,6 +165,11 @@ class Mover:
         return given_up
 
     def _clean_up(self, survey: Survey, leader: SshTarget) -> None:
+        """Keep unproven images in use, record superseded versions, and delete useless copies.
+
+        Only hidden copies that are duplicates or superseded are deleted; see
+        :meth:`Survey.list_removable`.
+        """
         for copy in survey.list_unproven():
             self.declare_current(survey, copy)
             self.warn(
@@ -170,7 +181,10 @@ class Mover:
         self.disks.remove([*survey.list_removable()])
 
     def declare_current(self, survey: Survey, copy: Copy) -> bool:
-        """Put a copy in use, dated as the result of its owner's last move; returns its success."""
+        """Put a copy in use, dated as the result of its owner's last move.
+
+        :returns: whether the copy was put in use.
+        """
         written, move = copy.entry.written or 1, survey.usage.find_move(copy.path)
         if move is not None and copy.path not in survey.usage.moving:
             written = move.begin
@@ -182,12 +196,15 @@ class Mover:
         self.notes.save_set_aside(self.list_set_aside(survey))
 
     def list_set_aside(self, survey: Survey) -> list[SetAside]:
-        """Those of the survey, and those that were last seen on other machines."""
+        """List the set-aside versions of the survey, and those last seen on other machines."""
         elsewhere = self.notes.load_set_aside(except_on={host.name for host in survey.listings})
         return [*survey.list_set_aside().values(), *elsewhere]
 
     def _report(self, survey: Survey, machines: Machines) -> None:
-        """Fail for files that may still exist. Those that are nowhere need no decision."""
+        """Record a failure for missing files that may still exist, and warn of other problems.
+
+        Files that are on no machine need no decision, so they only cause a warning.
+        """
         undecided: list[Owner] = []
         lost: list[Owner] = []
         for path, owner in survey.missing.items():
@@ -214,7 +231,8 @@ class Mover:
     ) -> None:
         """Repeat on the leader what a former leader's drivers have done to these entries.
 
-        :param failed: the leader keeps its copies of these: their driver may have lost the files.
+        :param failed: the entries of failed operations. The leader keeps its copies of them even if
+            the former leader has none, because their driver may have lost the files.
         """
         stems, kept = {*map(stem_of, names)}, {*map(stem_of, failed)}
         found = Comparison.read(self.disks, former, leader, leader=leader)
@@ -256,7 +274,7 @@ class Mover:
                 raise explain_outside(source, target, lacking)
 
     def record_owners(self, host: SshTarget) -> list[Owner]:
-        """Record and return what its database places on a front-end's own disk."""
+        """Record and return the VMs and images that the host's database places on its own disk."""
         if self.is_clone:
             return []
         usage = self.disks.read_usage(host)
@@ -265,7 +283,7 @@ class Mover:
         return owners
 
     def copy_logs(self, source: SshTarget, target: SshTarget) -> bool:
-        """Returns whether they were copied. No command fails for a log."""
+        """Copy the logs of VMs; return whether that worked. A failure is only a warning."""
         try:
             self.disks.copy_logs(source, target)
         except OnebatonError as error:

@@ -10,7 +10,7 @@ _REMEDY = "Remove it, then run `onebaton recover`, which writes it again."
 
 
 class FileNotes:
-    """What was last seen, for when a machine or the database cannot be read."""
+    """Stores what was last seen, for use when a machine or the database cannot be read."""
 
     def __init__(self, store: Store) -> None:
         self._owners = Note(
@@ -36,7 +36,7 @@ class FileNotes:
             self._owners.save((*owners,))
 
     def load_set_aside(self, except_on: Collection[str] = ()) -> list[SetAside]:
-        """The versions on all machines but those of these names."""
+        """Load the set-aside versions, except those on the machines named in ``except_on``."""
         return [one for one in self._set_aside.load() or () if one.machine not in except_on]
 
     def save_set_aside(self, versions: Iterable[SetAside]) -> None:

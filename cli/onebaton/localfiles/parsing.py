@@ -26,7 +26,10 @@ Rows = Mapping[str, Sequence[Sequence[str]]]
 
 
 def parse_listing(host: SshTarget, output: str) -> Listing:
-    """A name is the last field of a row, because it may contain tabs."""
+    """Parse the output of ``list.sh``.
+
+    A name is the last field of a row, because it may contain tabs.
+    """
     directories = {}
     for part in f"\n{output}".split("\ndirectory\t")[1:]:
         head, _, body = part.partition("\n")
@@ -69,7 +72,10 @@ def parse_stamps(output: str) -> dict[str, str]:
 
 
 def parse_usage(output: str, address: str) -> Usage:
-    """``address`` is that of the machine whose database was read."""
+    """Parse the output of ``usage.sh``.
+
+    :param address: the address of the machine whose database was read.
+    """
     rows = group_rows(output)
     paths, unbridged, systems = {}, set(), set()
     for number, path, bridges, kind, driver in rows.get("datastore", ()):
@@ -167,7 +173,10 @@ def parse_moves(lines: Collection[str]) -> dict[str, Move]:
 
 
 def _find_last_move(records: Iterable[Sequence[str]]) -> Move | None:
-    """A stay on hypervisors begins with a prolog and ends with an epilog, in these records."""
+    """Find a VM's last move to a front-end in its history records.
+
+    In these records, a stay on hypervisors begins with a prolog and ends with an epilog.
+    """
     move, left = None, None
     for sequence, started, times in sorted(records, key=lambda record: int(record[0])):
         found = _parse_times(times)

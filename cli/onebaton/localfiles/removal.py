@@ -25,12 +25,14 @@ Added = tuple[Collection[str], Mapping[str, str]]
 
 @dataclass
 class RemovalGuard:
-    """Moves what only these nodes have to the leader, or refuses.
+    """Moves what only the nodes to be destroyed have to the leader, or refuses their removal.
 
     :param find_servers: returns the leader's machine, if one answers, and those of all servers.
     :param list_kept: returns the machines of the old generation.
-    :param list_added: looks outside of OpenNebula's directories.
-    :param is_vanished_safe: the platform deletes no disk that a vanished node has left.
+    :param list_added: lists the paths that were added or changed outside of OpenNebula's
+        directories.
+    :param is_vanished_safe: whether the platform keeps the disks that a vanished node has left.
+
     :ivar gives_up_all: the operator has confirmed that the whole zone is destroyed.
     """
 
@@ -43,7 +45,10 @@ class RemovalGuard:
     gives_up_all: bool = False
 
     def clear(self, nodes: Sequence[Node]) -> None:
-        """Return only if the nodes may be destroyed."""
+        """Save the nodes' edits, logs, disks and images; raise unless they may be destroyed.
+
+        Nothing is saved or checked for a clone, or if the whole zone is destroyed.
+        """
         mover, doomed = self.mover, [node.host for node in nodes]
         running = [node.host for node in nodes if node.state is NodeState.RUNNING]
         if self.gives_up_all or mover.is_clone:
@@ -66,13 +71,16 @@ class RemovalGuard:
         if leader is not None:
             mover.require_outside_files(listings, leader, leader)
         mover.notes.save_set_aside(mover.notes.load_set_aside(except_on=names))
-        # If this fails, the platform only keeps more.
+        # A failed release is harmless: the platform then keeps the node's volumes.
         on_each(logged, mover.disks.release)
 
     def _list(
         self, hosts: Sequence[SshTarget], leader: SshTarget | None
     ) -> dict[SshTarget, Listing]:
-        """List those that answer. One that answers, but cannot be listed, is refused."""
+        """List the files of the hosts that answer.
+
+        A host that answers but cannot be listed is refused, unless its files were given up.
+        """
         disks = self.mover.disks
         places = {dirname(owner.path) for owner in self.mover.notes.load_owners()}
         if leader is not None and hosts:
@@ -104,7 +112,10 @@ class RemovalGuard:
         leader: SshTarget | None,
         survivors: Sequence[SshTarget],
     ) -> Survey:
-        """Returns the survey which shows that the nodes have no only copy left."""
+        """Move the nodes' only copies to the leader, and refuse if any is left.
+
+        :returns: the survey that shows that the nodes have no only copy left.
+        """
         doomed = [node.host for node in nodes]
         kept = [host for host in self.list_kept() if host not in (*survivors, *doomed)]
         hosts, down = (*survivors, *kept, *doomed), frozenset(doomed).difference(listings)
@@ -123,7 +134,10 @@ class RemovalGuard:
     def _move(
         self, machines: Machines, doomed: Sequence[SshTarget]
     ) -> tuple[Survey, OnebatonError]:
-        """Returns the last survey, and the reason if the nodes still have only copies."""
+        """Copy to the leader the versions that only the ``doomed`` machines have.
+
+        :returns: the last survey, and the error to report if such versions are still left.
+        """
         mover = self.mover
         cause: OnebatonError = RefusedError("they have changed during their copy")
         survey = mover.settle(machines)
@@ -142,7 +156,10 @@ class RemovalGuard:
         survivors: Sequence[SshTarget],
         listings: Mapping[SshTarget, Listing],
     ) -> Survey:
-        """Ask any survivor's database. Without one, all that the state lists counts as missing."""
+        """Survey the files with the database of any surviving server.
+
+        If no database can be read, everything that the state lists counts as missing.
+        """
         for host in survivors:
             with suppress(OnebatonError):
                 survey = self.mover.surveyor.survey(Machines(host, hosts, down=down))
@@ -166,7 +183,10 @@ class RemovalGuard:
         return self.mover.accepts(version.id) or self.mover.accepts(version.id.rpartition("@")[0])
 
     def _account_for(self, unread: Sequence[Node], survey: Survey) -> None:
-        """What the database or the state lists, and no other machine has, may be on these."""
+        """Refuse if the unread nodes may have an only copy whose loss was not accepted.
+
+        Whatever the database or the state lists, and no other machine has, may be on these nodes.
+        """
         names = [node.spec.name for node in unread]
         if not names:
             return

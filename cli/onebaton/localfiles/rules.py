@@ -18,7 +18,7 @@ from onebaton.localfiles.usage import Usage
 from onebaton.model.node import SshTarget
 from onebaton.util.lists import grouped
 
-#: In the name under which onebaton 0.3.0 has kept a version beside another one.
+#: Part of the name under which onebaton 0.3.0 has kept a version beside another one.
 _CONFLICT = ".conflict-"
 
 
@@ -27,7 +27,7 @@ class Survey:
     """The files of all machines, and the database as it was right after their listing.
 
     :param unread: the machines without a listing, and why.
-    :param kept: those of the old generation, whose copies stay visible for a rollback.
+    :param kept: the machines of the old generation, whose copies stay visible for a rollback.
     :param own: the owners' directories that are on the leader's own disk.
     :param changed: the paths whose owner has moved during the listings.
     """
@@ -47,7 +47,7 @@ class Survey:
 
     @cached_property
     def unused(self) -> Mapping[str, Sequence[Copy]]:
-        """All other copies of the zone's files, by path."""
+        """The copies of the zone's files that are not in use, by path."""
         copies = (copy for listing in self.listings.values() for copy in listing.list_copies())
         return grouped((copy.path, copy) for copy in copies if self._is_unused(copy))
 
@@ -66,7 +66,7 @@ class Survey:
         return is_owned or bool(copy.host.identity)
 
     def is_busy(self, path: str) -> bool:
-        """Whether a driver may be changing it, so that the database says nothing certain."""
+        """Whether a driver may be changing the path, so that the database is not reliable."""
         return path in self.changed or path in self.usage.moving or self.usage.work.includes(path)
 
     def is_superseded(self, copy: Copy) -> bool:
@@ -145,7 +145,7 @@ class Survey:
         return usage.is_hosted(used.entry.name) and usage.is_left_over(used)
 
     def _is_newest(self, image: Copy) -> bool:
-        """Whether it is an image, and no machine can have a later version of it."""
+        """Whether the copy is of an image, and no machine can have a later version of it."""
         if self.usage.is_vm_directory(image.path) or self.unread or self.list_current(image.path):
             return False
         others = self.unused.get(image.path, ())
@@ -172,7 +172,7 @@ class Survey:
         if copy.entry.is_hidden or copy.host in self.kept or copy.entry.version == UNREADABLE:
             return False
         is_vm = usage.is_vm_directory(path)
-        # Its drivers may be reading any image.
+        # The drivers that still run on this machine may be reading any image.
         if listing.runs_drivers and (usage.work.includes(path) or not is_vm):
             return False
         if is_vm and copy.entry.name in usage.arriving:
@@ -182,7 +182,7 @@ class Survey:
             return usage.is_needed(path) and not self.is_busy(path) and not usage.is_current(copy)
         if usage.is_writable(path) or self.is_superseded(copy) or not usage.is_current(copy):
             return True
-        # An image can be made persistent.
+        # A node hides even a current image, because the image can be made persistent.
         return bool(copy.host.identity) and path in usage.owners
 
     # What is kept
@@ -198,7 +198,8 @@ class Survey:
         runs_drivers = any(listing.runs_drivers for listing in self.listings.values())
         copies = [copy for path, copy in self.in_use.items() if _CONFLICT in basename(path)]
         for copy in filter(self.must_keep, self.list_unused()):
-            # What a former leader's driver works on follows with its result.
+            # An entry that a former leader's driver works on is copied later, with that driver's
+            # result.
             if runs_drivers and self.is_busy(copy.path):
                 continue
             copies.append(copy)
@@ -210,7 +211,10 @@ class Survey:
         return SetAside(name, owner, copy.host.name, copy.location, copy.entry.modified)
 
     def list_removable(self) -> Iterator[Copy]:
-        """Hidden copies of no use. A follower keeps its newest, which the next copy reuses."""
+        """List the hidden copies that may be deleted: duplicates and superseded versions.
+
+        A follower keeps its newest copy of an entry in use, because the next transfer reuses it.
+        """
         for path, copies in self.unused.items():
             if self.is_busy(path):
                 continue
@@ -220,7 +224,7 @@ class Survey:
                 yield from own[:-1] if host != self.leader and path in self.in_use else own
 
     def list_new_superseded(self, host: SshTarget) -> dict[str, Superseded]:
-        """By directory, what other machines know to be superseded, and this one does not."""
+        """By directory, the superseded versions that other machines know of and ``host`` lacks."""
         news: dict[str, dict[tuple[str, str], int]] = {}
         for listing in self.listings.values():
             for path, directory in listing.directories.items():

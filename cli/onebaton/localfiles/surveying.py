@@ -20,8 +20,8 @@ from onebaton.model.world import World
 class Machines:
     """The leader, and all machines that may have the zone's files.
 
-    :param kept: those whose copies stay visible.
-    :param down: those that are known not to answer.
+    :param kept: the machines whose copies stay visible.
+    :param down: the machines that are known not to answer.
     """
 
     leader: SshTarget
@@ -50,7 +50,10 @@ class Surveyor:
     _has_seen_files: bool = field(default=False, init=False)
 
     def survey(self, machines: Machines) -> Survey:
-        """A listing that fails is part of the result. A database that fails raises its error."""
+        """List the files of all machines, and read the leader's database before and after.
+
+        A failed listing is recorded in the result. A failure to read the database is raised.
+        """
         leader = machines.leader
         before = self._read_usage(leader)
         answers = self._list(machines, before.places)
@@ -93,7 +96,7 @@ class Surveyor:
 
 
 def without_mounted(listing: Listing, other: Listing, token: str) -> Listing:
-    """Leave out the directories in which the other machine has found the token: it mounts them."""
+    """Leave out the directories that the other machine mounts: it has found the token there."""
     own = {path: one for path, one in listing.directories.items() if other.at(path).token != token}
     return replace(listing, directories=own)
 

@@ -14,7 +14,7 @@ from onebaton.localfiles.usage import Usage
 from onebaton.model.node import SshTarget
 from onebaton.util.lists import name_some
 
-#: For one copy, which may be the first of terabytes. A stalled one ends after minutes.
+#: Timeout of one copy, which may be the first copy of terabytes. A stalled copy ends after minutes.
 ROUND_TIMEOUT_S = 7 * 86400.0
 
 
@@ -58,7 +58,10 @@ def make_unsettled_error(source: SshTarget, names: str) -> StepFailedError:
 
 @dataclass(frozen=True)
 class Comparison:
-    """The machine whose visible entries are the valid ones, and one that has to get them."""
+    """Compares the files of a source with those of a target that has to get them.
+
+    The source's visible entries are the valid ones.
+    """
 
     source: Listing
     target: Listing
@@ -75,7 +78,11 @@ class Comparison:
         names: Collection[str] | None = None,
         also: Collection[str] = (),
     ) -> Self:
-        """``names`` and ``also`` are those of ``Disks.list_files`` on the source."""
+        """List both machines, and read the leader's database if either has files.
+
+        :param names: compare only these entries.
+        :param also: further directories to list on the source; see ``Disks.list_files``.
+        """
         token = token_hex(8)
         ours = disks.list_files(source, also=also, names=names, token=token)
         paths = [path for path, one in ours.directories.items() if one.entries or one.superseded]
@@ -104,11 +111,11 @@ class Comparison:
         }
 
     def is_deferred(self, copy: Copy) -> bool:
-        """Whether a driver is changing it. It follows with that driver's result."""
+        """Whether a driver is changing the entry, which is then copied with the driver's result."""
         return self.usage.work.defers(copy.entry.name, self.source.at(copy.directory))
 
     def is_equal(self, ours: Copy) -> bool:
-        """Whether the target has it in use, with the time that proves it current."""
+        """Whether the target has this version in use, with the time that proves it current."""
         theirs = self.theirs.get(ours.path)
         return (
             theirs is not None
@@ -117,7 +124,7 @@ class Comparison:
         )
 
     def is_replaced(self, theirs: Copy) -> bool:
-        """Whether the target must not use it, because the source has another version or none."""
+        """Whether the target must not use its copy: the source has another version, or none."""
         usage, path = self.usage, theirs.path
         if path in self.ours:
             return self.ours[path].entry.version != theirs.entry.version

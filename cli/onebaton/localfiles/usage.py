@@ -24,10 +24,11 @@ class Move:
 
 @dataclass(frozen=True, slots=True)
 class DriverWork:
-    """The entries that drivers may be changing, by their stems. They follow with the results.
+    """The entries that drivers may be changing; they are copied later, with the results.
 
-    :param is_creating: a driver may be writing a new image or a temporary file, whose name only
-        it knows.
+    :param stems: the stems of these entries' names.
+    :param is_creating: a driver may be writing a new image or a temporary file, whose name only the
+        driver knows.
     :param known: the images and apps that have a name.
     """
 
@@ -41,7 +42,10 @@ class DriverWork:
         return is_new or stem in self.stems
 
     def defers(self, name: str, directory: Directory) -> bool:
-        """Whether a leader change leaves it out. An unknown entry has to be seen changing."""
+        """Whether a leader change leaves this entry out, because a driver is changing it.
+
+        An entry that the database does not know is left out only if it was seen changing.
+        """
         if not self.includes(name):
             return False
         return stem_of(name) in self.stems or any(past == name for past, _ in directory.superseded)
@@ -82,7 +86,7 @@ class Usage:
         return directory in self.systems and name.isdecimal()
 
     def is_writable(self, path: str) -> bool:
-        """Whether a guest writes to it, so that every copy will become outdated."""
+        """Whether a guest writes to the path, so that every copy will become outdated."""
         return self.is_vm_directory(path) or path in self.persistent
 
     def find_owner(self, path: str) -> Owner | None:
@@ -93,14 +97,14 @@ class Usage:
         return self.owners.get(path)
 
     def is_orphan(self, path: str) -> bool:
-        """Whether it is named for a VM, an image or an app that the database does not have."""
+        """Whether the path is named for a VM, image or app that the database does not have."""
         name = path.rpartition("/")[2]
         if self.find_owner(path) is not None or name in self.work.known:
             return False
         return self.is_vm_directory(path) or bool(_GENERATED_NAME.fullmatch(name))
 
     def is_needed(self, path: str) -> bool:
-        """Whether OpenNebula will read it on the leader."""
+        """Whether OpenNebula will read the path on the leader."""
         return path in self.owners and path not in self.attached
 
     def find_move(self, path: str) -> Move | None:
@@ -108,10 +112,11 @@ class Usage:
         return self.moves.get(owner.id) if owner else None
 
     def is_current(self, copy: Copy) -> bool:
-        """Whether it has what the owner's last move brought to a front-end.
+        """Whether the copy has what the owner's last move brought to a front-end.
 
-        It has if it was written during that move. A copy that someone else made or changed has
-        another time: it is current if it was modified after the files had left for the hypervisor.
+        A copy that was written during that move is current. A copy that someone else made or
+        changed has another time: it is current if it was modified after the files had left for the
+        hypervisor.
         """
         entry, move = copy.entry, self.find_move(copy.path)
         if not entry.written:
@@ -123,7 +128,7 @@ class Usage:
         return entry.written >= earliest and entry.modified >= move.left
 
     def is_left_over(self, copy: Copy) -> bool:
-        """Whether it dates from a move, and so is not the directory of a VM that runs there."""
+        """Whether the copy dates from a move, and so is not the directory of a VM running there."""
         move = self.find_move(copy.path)
         return move is not None and copy.entry.written <= move.end
 
