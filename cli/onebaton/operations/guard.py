@@ -16,7 +16,7 @@ from onebaton.ports import Clock, Reporter
 from onebaton.rollout.steps.quiet import OperationGuard, PostponedError
 from onebaton.util.lists import name_some
 
-#: How long they are waited for right before the downtime. A cut's last batch grows meanwhile.
+#: How long operations are waited for right before the downtime. A cut's last batch grows meanwhile.
 LAST_WAIT_S = 15.0
 #: After this time the leader ends a pause by itself, in case this run has died.
 PAUSE_LIMIT_S = 90.0
@@ -26,21 +26,21 @@ NAMED = 5
 
 @dataclass
 class DowntimeGuard(OperationGuard):
-    """The guard of one run."""
+    """Protects the running operations during the leader changes of one run."""
 
     operations: Operations
     driver_results: DriverResults
     clock: Clock
     reporter: Reporter
     deadline_factor: float
-    #: The leader did not tell at the last look what is running.
+    #: Whether the last attempt to ask the leader for its running operations failed.
     is_blind: bool = field(default=False, init=False)
     #: The keys of the operations that a former leader has left: they never end by themselves.
     _stranded: set[str] | None = field(default=None, init=False)
     _examined: dict[SshTarget, Examination] = field(default_factory=dict, init=False)
     #: The machine whose drivers are kept.
     _kept: SshTarget | None = field(default=None, init=False)
-    #: Their results no longer reach ``oned``.
+    #: Whether the drivers' results are held back from ``oned``.
     _is_held: bool = field(default=False, init=False)
     _has_seen_operations: bool = field(default=False, init=False)
 
@@ -91,7 +91,7 @@ class DowntimeGuard(OperationGuard):
                 self.driver_results.drivers.require_kept(self._kept)
             return has_waited
 
-        # If these calls fail, timers on the leader do the same.
+        # If the calls that undo the keeping and the pause fail, timers on the leader undo them.
         try:
             self._keep(leader)
             self._pause(leader)
@@ -140,7 +140,11 @@ class DowntimeGuard(OperationGuard):
             self.reporter.warn(f"the state of the drivers is not known: {error.message}")
 
     def _pause(self, leader: Member) -> None:
-        """A broken leader has to be replaceable, if its operator decides so."""
+        """Pause the leader's scheduler.
+
+        If the operator allows interrupting operations, a failure is only a warning: a broken leader
+        has to be replaceable.
+        """
         try:
             self.operations.pause(leader, limit_s=PAUSE_LIMIT_S * self.deadline_factor)
         except OnebatonError as error:

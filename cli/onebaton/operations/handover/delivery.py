@@ -45,7 +45,7 @@ class Delivery:
     _has_leftovers: bool = field(default=False, init=False)
 
     def run(self) -> KeptDrivers:
-        """Returns the record after it."""
+        """Deliver the spool's new results, and return the updated record of the spool."""
         kept = self.kept
         pending = kept.list_pending(self.spool)
         results = [result for result in self.spool.results if result.number not in kept.settled]
@@ -69,7 +69,10 @@ class Delivery:
     def _deliver(
         self, results: Sequence[Result], pending: tuple[Stamp, ...], now: Stamps
     ) -> tuple[Stamp, ...]:
-        """Returns the operations that are still this spool's, unless they have ended."""
+        """Deliver the results that are due, and wait until the leader has stored them.
+
+        :returns: the pending operations that still belong to this spool; some may have ended.
+        """
         marks, left = self.drivers.read_tenure(self.leader, pending)
         unchanged = {s for s in pending if now.get(s.subject) == s}
         taken = {s for s in unchanged if s.subject in left or s.operation.key in marks}
@@ -91,7 +94,7 @@ class Delivery:
                 waiting.remove(stamp)
                 is_due = True
             else:
-                # It must not end an operation that has begun since.
+                # The result must not end an operation that has begun since.
                 other = now.get(result.subject)
                 ends_other = other is not None and protocol.is_awaited(result, other)
                 is_due = stamp is None and protocol.needs_no_state(result) and not ends_other
@@ -112,7 +115,10 @@ class Delivery:
         return operation is None or limits.fits(operation, *releases)
 
     def _move_files(self, results: Sequence[Result]) -> list[Result]:
-        """Returns the results whose files the leader has, and whose objects still wait."""
+        """Copy the files of these results from the former leader to the leader.
+
+        :returns: the results whose files the leader has, and whose objects still wait.
+        """
         stamps = {result: stamp for result in results if (stamp := self._find_stamp(result))}
         names = {name for pair in stamps.items() for name in protocol.list_names(*pair)}
         if not names or self.kept.host == self.leader.host:
@@ -128,7 +134,7 @@ class Delivery:
                 return [moved for result in results for moved in self._move_files([result])]
             self.problem = error
             return []
-        # The copy may have taken long. The next pass sees to what has changed meanwhile.
+        # The copy may have taken long. The next pass handles what has changed meanwhile.
         now = self.drivers.read_stamps(self.leader)
         return [r for r in results if r not in stamps or now.get(r.subject) == stamps[r]]
 
@@ -148,7 +154,7 @@ class Delivery:
             self.clock.sleep(POLL_S)
             now = self.drivers.read_stamps(self.leader)
             stamps = {r: stamp for r, stamp in stamps.items() if now.get(r.subject) == stamp}
-        # Its user may have asked for the same again at once.
+        # An unchanged stamp may be a new operation: a user may have repeated the request at once.
         left = self.drivers.read_tenure(self.leader, stamps.values())[1] if stamps else ()
         for result in results:
             if result in stamps and result.subject not in left:

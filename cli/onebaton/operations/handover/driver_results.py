@@ -28,7 +28,7 @@ from onebaton.state.store import Note
 from onebaton.util.lists import name_some
 from onebaton.views import OperationRow
 
-#: How long a command waits for them.
+#: How long a command waits for the kept drivers.
 WAIT_S = 600.0
 POLL_S = 1.0
 #: The leader is looked for again this often.
@@ -86,7 +86,10 @@ class DriverResults:
         return [op for op in operations if not any(kept.may_have(op) for kept in records)]
 
     def keep(self, leader: Member) -> None:
-        """The record comes first: no driver may run unknown to the recovery."""
+        """Record the leader's drivers as kept, then make them outlive its ``oned``.
+
+        The record comes first, because no driver may run that the recovery does not know of.
+        """
         command = run.command if (run := self.find_run()) else ""
         kept = KeptDrivers(token_hex(4), leader.host, leader.version or "", command)
         self.note.save((*self.list_kept(), kept))
@@ -162,12 +165,18 @@ class DriverResults:
             self.reporter.note(text)
 
     def forget_if_unreachable(self, kept: KeptDrivers) -> None:
-        """For a machine on whose results no VM and no image depends any longer."""
+        """Forget the record if its machine has repeatedly failed to answer.
+
+        Call this only if no VM and no image depends on that machine's results any longer.
+        """
         if self._is_silent(kept):
             self._forget(kept)
 
     def _forget(self, kept: KeptDrivers) -> None:
-        """What has no result is left to the recovery, which does not know marketplace apps."""
+        """Delete the record of a spool, and report the marketplace apps that got no result.
+
+        Other operations without a result are left to the recovery, which does not handle apps.
+        """
         apps = (stamp for stamp in kept.pending or () if stamp.kind == "app")
         self._report([f"not delivered: {app}: it has no result. Import it again" for app in apps])
         self._record(kept, None)
@@ -230,7 +239,10 @@ class DriverResults:
             )
 
     def clear_for_removal(self, nodes: Sequence[Node]) -> None:
-        """Return only if no driver is known to run on these machines, with or without a record."""
+        """Wait for the drivers on these nodes, and refuse the nodes' removal if any may still run.
+
+        Drivers without a record count too. A node whose results were given up is not checked.
+        """
         nodes = [n for n in nodes if not is_accepted(f"results:{n.host.name}", self.accepted)]
         hosts = [node.host for node in nodes if node.state is NodeState.RUNNING]
         self.finish(hosts=hosts)
@@ -263,7 +275,7 @@ class DriverResults:
             raise _refuse_unread(kept.host, f"its drivers may still work on {name_some(own)}")
 
     def describe(self) -> Iterator[OperationRow]:
-        """What is left, as the machines have it now. It changes nothing."""
+        """List the operations that are left, as the machines show them now. Read-only."""
         for kept in self.list_kept():
             spool = None
             with contextlib.suppress(OnebatonError):

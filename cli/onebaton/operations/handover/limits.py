@@ -21,7 +21,8 @@ _COPYING = "PROLOG.*|EPILOG.*|HOTPLUG(_(PROLOG|EPILOG|SAVEAS).*)?|DISK_RESIZE_UN
 class Misfit(NamedTuple):
     """From the release ``since`` on, an operation with all ``traits`` ends in another way.
 
-    :param is_mutual: otherwise only an earlier release cannot end a later one's operation.
+    :param is_mutual: whether neither release can end the other's operation. Otherwise only the
+        earlier release cannot end an operation of the later one.
     """
 
     since: str
@@ -50,7 +51,7 @@ MISFITS = (
 #: What patch releases have changed so that an earlier release damages a backup or a VM when it ends
 #: the operation. A patch release that was not compared may do that again.
 PATCH_RISKS = tuple(one for one in MISFITS if not one.since.endswith(".0") and not one.is_mutual)
-#: Their names in a plan.
+#: How a plan names the operations of ``PATCH_RISKS``.
 _RISKY = (
     "incremental backups on Ceph, restores of VMs with incremental backups, and cold migrations "
     "with PCI devices or NUMA nodes"
@@ -109,14 +110,18 @@ def describe_fallback(release: str, successor: str) -> str:
 
 
 def must_wait(operation: Operation, drivers: Examination, release: str, successor: str) -> bool:
-    """Without a hand-over, only what ``recover`` completes or repeats is not waited for."""
+    """Whether a leader change has to wait for this operation, instead of handing it over.
+
+    If no hand-over is possible, it waits for everything except what ``recover`` completes or
+    repeats.
+    """
     is_recoverable = isinstance(operation, VmOperation) and is_proven(operation)
     if drivers.obstacle or not is_known(release, successor):
         return not is_recoverable
-    # The proven ones are on Ceph, where they copy nothing through the front-end.
+    # The recoverable operations are on Ceph, where they copy nothing through the front-end.
     if drivers.is_at_vip and re.fullmatch(_COPYING, operation.state) and not is_recoverable:
         return True
-    # That script calls the API for each disk, at the endpoint that it had when it began.
+    # The restore script calls the API for each disk, at the endpoint that it had when it began.
     if operation.state == "RESTORE" and "rbd" in operation.traits:
         return True
     return not fits(operation, release, successor)

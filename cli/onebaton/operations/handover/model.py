@@ -12,10 +12,10 @@ Subject = tuple[str, int]
 
 @dataclass(frozen=True, slots=True)
 class Examination:
-    """Of a leader's drivers.
+    """What an examination of a leader's drivers has found.
 
-    :param obstacle: why they cannot outlive it.
-    :param is_at_vip: they copy files to and from the front-end at its virtual IP.
+    :param obstacle: why the drivers cannot outlive the leader; empty if they can.
+    :param is_at_vip: whether they copy files to and from the front-end at its virtual IP.
     """
 
     obstacle: str = ""
@@ -26,9 +26,9 @@ class Examination:
 class Stamp:
     """An object in an operation, as a database has it. Equal stamps are of the same operation.
 
-    :param serial: of a VM, its last history record; of an image, the snapshot that is changed.
-    :param has_source: an image has one.
-    :param paths: of an image, or of a VM's images.
+    :param serial: a VM's last history record, or the snapshot of an image that is changed.
+    :param has_source: whether an image has a source.
+    :param paths: the path of an image, or the paths of a VM's images.
     :param saved_from: the VM whose disk is being saved in this image.
     """
 
@@ -64,8 +64,8 @@ Stamps = Mapping[Subject, Stamp]
 class Result:
     """A driver's answer to ``oned``. Its texts may quote secrets.
 
-    :param number: of its line in the spool.
-    :param messages: the lines for the object's log that preceded it, and then its own.
+    :param number: the number of its line in the spool.
+    :param messages: the lines for the object's log that preceded the result, then its own line.
     """
 
     number: int
@@ -79,11 +79,11 @@ class Result:
 
 @dataclass(frozen=True, slots=True)
 class Spool:
-    """What a machine has of one leader change.
+    """What a former leader's machine has recorded of one leader change.
 
-    :param is_running: its drivers may produce further results.
-    :param is_armed: their ``oned`` has not been killed yet.
-    :param stamps: from the moment of the kill; ``None`` before it.
+    :param is_running: whether its drivers may produce further results.
+    :param is_armed: whether their ``oned`` has not been killed yet.
+    :param stamps: the operations at the moment of the kill; ``None`` before the kill.
     """
 
     is_running: bool = False
@@ -94,7 +94,10 @@ class Spool:
 
 @dataclass(frozen=True, slots=True)
 class Parcel:
-    """A result on its way. The leader records its ``marks``, and accepts the first only once."""
+    """A result on its way to the leader.
+
+    :param marks: the leader records them, and accepts a parcel with the same first mark only once.
+    """
 
     result: Result
     marks: tuple[str, ...]
@@ -104,8 +107,9 @@ class Parcel:
 class KeptDrivers:
     """The record of one spool, from before the kill until all of it is delivered.
 
-    :param command: which changed the leader.
-    :param pending: the operations of the kill that have not ended; ``None`` until they are read.
+    :param command: the command that changed the leader.
+    :param pending: the operations that ran at the kill and have not ended; ``None`` until they are
+        read.
     :param settled: the numbers of the results that were delivered, or never will be.
     :param has_leftovers: a result cannot be delivered, although its operation may still wait.
     """

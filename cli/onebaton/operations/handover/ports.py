@@ -14,16 +14,17 @@ class Drivers(Protocol):
     def examine(self, host: SshTarget) -> Examination: ...
 
     def keep(self, host: SshTarget, spool: str) -> None:
-        """If its ``oned`` is stopped soon, the drivers go on, and their results are spooled.
+        """Start a spooler, so that the drivers go on if the host's ``oned`` is stopped soon.
 
-        Until :meth:`cancel`, the machine refuses a leader change if the spooler has ended.
+        Their results are spooled then. Until :meth:`cancel`, the machine refuses a leader change if
+        the spooler has ended.
         """
 
     def require_kept(self, host: SshTarget) -> None:
-        """Raise RefusedError unless the spooler answers; so does :meth:`hold`."""
+        """Raise RefusedError unless the spooler answers. :meth:`hold` checks that too."""
 
     def hold(self, host: SshTarget) -> None:
-        """Keep results from ``oned`` already, so that no further operation ends under it."""
+        """Hold results back from ``oned`` from now on, so that it ends no further operation."""
 
     def cancel(self, host: SshTarget) -> None:
         """Undo :meth:`keep` and :meth:`hold`, unless ``oned`` is being stopped."""
@@ -47,4 +48,4 @@ class Drivers(Protocol):
         """This leader's marks, and the objects that have left their state under it."""
 
     def deliver(self, leader: Member, parcels: Sequence[Parcel]) -> None:
-        """``oned`` stores the results a moment later."""
+        """Give the results to the leader; its ``oned`` stores them a moment later."""

@@ -38,7 +38,7 @@ _STATES = {
     ("datastore", "RM"): "DELETE",
     ("market", "IMPORT"): "LOCKED",
 }
-#: These are also sent for an object at rest.
+#: These results are also sent for an object that is in no operation.
 _AT_REST = {
     ("market", "DELETE"),
     *(("vmm", a) for a in ("REBOOT", "RESET", "UPDATESG", "UPDATENIC")),
