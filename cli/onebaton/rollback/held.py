@@ -26,14 +26,20 @@ from onebaton.rollout.steps.proof import leads
 
 @dataclass(frozen=True, slots=True)
 class HeldServers:
-    """``hosts`` is empty if the old servers have to start in the downtime."""
+    """The old servers that run as stand-bys until the old leader is released.
+
+    :param hosts: the held machines; empty if the old servers have to start in the downtime.
+    """
 
     old: OldGeneration
     hosts: tuple[SshTarget, ...] = ()
 
     @classmethod
     def start(cls, old: OldGeneration, new: Sequence[SshTarget], reversal: Reversal) -> Self:
-        """Raises an error unless a majority starts: the new generation still serves."""
+        """Start the old servers as stand-bys, if they can be held.
+
+        Raises an error if fewer than a majority start; the new generation still serves then.
+        """
         ctx, service = old.ctx, old.ctx.frontends.service
         if old.leader.is_solo:
             return cls._start_solo(old)
@@ -46,7 +52,7 @@ class HeldServers:
             names = ", ".join(lacking)
             ctx.reporter.warn(f"the old servers start in the downtime: {names} cannot use nftables")
             return cls(old)
-        # Its machine may still have the release of an earlier cut.
+        # The old leader's machine may still have the decision of an earlier cut.
         ctx.auto_restart.open_decision(old.source)
         serving = [*(host.address for host in new), *(vip.address for vip in ctx.vips)]
 
@@ -67,7 +73,10 @@ class HeldServers:
 
     @classmethod
     def _start_solo(cls, old: OldGeneration) -> Self:
-        """If it cannot be held, it starts in the downtime: the proofs have started it before."""
+        """Start an old server without Raft as a stand-by.
+
+        If it cannot be held, it starts in the downtime instead. The proofs have started it before.
+        """
         ctx, service = old.ctx, old.ctx.frontends.service
         ctx.auto_restart.open_decision(old.source)
         ctx.reporter.progress("starting the old server as a stand-by")
@@ -84,16 +93,26 @@ class HeldServers:
 
     @property
     def keeps_old_quotas(self) -> bool:
-        """Whether they miss a late change of the default quotas. A solo server restarts for it."""
+        """Whether the held servers miss a late change of the default quotas.
+
+        A server without Raft does not miss it, because it restarts for such a change.
+        """
         return bool(self.hosts) and not self.old.leader.is_solo
 
     def admit_followers(self) -> None:
-        """Only their leader would call them, and it cannot before its release."""
+        """Admit the held followers.
+
+        That is safe: only the old leader would call them, and it cannot before it is released.
+        """
         admit = partial(self.old.ctx.frontends.service.admit, term=FIRST_TERM)
         on_all([host for host in self.hosts if host != self.old.source], admit)
 
     def wait_until_serving(self) -> None:
-        """After the release. If a held server has ended, the caller's start of all repairs that."""
+        """Wait until the released old leader leads and accepts a write.
+
+        A timeout is ignored. If a held server has ended, the caller repairs that when it starts all
+        old servers.
+        """
         if not self.hosts:
             return
         ctx, leader = self.old.ctx, self.old.leader

@@ -35,7 +35,7 @@ from onebaton.rollout.steps.step import StepContext, preparing
 
 #: Before the downtime, rounds of conversion are repeated until one is this short, or this often.
 SHORT_ROUND_S, MAX_ROUNDS = 1.0, 4
-#: Of the database, that a machine holds at a time besides its own.
+#: How many copies of the database a machine holds at a time, besides its own database.
 COPIES = 2
 #: Seconds from the arming of the automatic restart, in which the old leader has to be released.
 RELEASE_S = 40.0
@@ -50,7 +50,8 @@ class KeepWrites(Method):
     kind = RollbackMethod.KEEP
     result = "every write since the cut kept"
     reversal: Reversal
-    #: Refuses if the old servers lack something. Users may have added it during the proofs.
+    #: Refuses if the old servers lack something that the cloud needs. Users may have added such a
+    #: thing during the proofs.
     require_cloud: Callable[[World, CutoverRecord], object]
     repair: Repair
 
@@ -93,7 +94,11 @@ class KeepWrites(Method):
             yield notes
 
     def _release(self, switch: Switch, limit_s: float) -> None:
-        """Without an answer nothing is undone: the machines act on the decision by themselves."""
+        """Release the old leader; undo the rollback if it is too late for that.
+
+        If its machine does not answer, nothing is undone: the machines act on the decision by
+        themselves.
+        """
         with switch.timed("old leader released"):
             is_released = switch.ctx.auto_restart.decide(switch.old.source, release=True)
         if not is_released:
@@ -102,7 +107,10 @@ class KeepWrites(Method):
 
     @contextmanager
     def _undoing_on_error(self, switch: Switch) -> Iterator[None]:
-        """Only for blocks in which the old leader cannot have been released."""
+        """Undo the rollback if the block fails.
+
+        Use this only for blocks in which the old leader cannot have been released.
+        """
         try:
             yield
         except OnebatonError as error:
@@ -125,7 +133,10 @@ class KeepWrites(Method):
 
 
 def _require_space(ctx: StepContext, sides: Sides) -> None:
-    """For the copies and their proofs. A full disk would stop a new server that still serves."""
+    """Refuse unless the disks have room for the copies and their proofs.
+
+    A full disk would stop a new server that still serves.
+    """
     facts = on_all((*sides.old, sides.prover), ctx.frontends.facts)
     needed = COPIES * max(one.database_bytes for one in facts.values())
     if short := [host.name for host, one in facts.items() if one.disk_free_bytes <= needed]:
@@ -137,7 +148,10 @@ def _require_space(ctx: StepContext, sides: Sides) -> None:
 
 
 def _copy_files_back(switch: Switch) -> FileHandOver:
-    """To the old leader, which wins the election unless another server's log is newer."""
+    """Copy the local files and logs ahead to the old leader.
+
+    The old leader wins the election, unless another server's log is newer.
+    """
     mover, source = switch.ctx.mover, switch.sides.new[0]
     # The other old servers will be followers.
     mover.collect(replace(Machines.of(switch.world, source), kept=frozenset(switch.sides.old[:1])))
@@ -170,7 +184,10 @@ def _explain_late(limit_s: float) -> DeadlineError:
 
 
 def _arm(switch: Switch, *, is_serving: bool) -> float:
-    """Returns the time limit. A new generation that is down already is not started again."""
+    """Arm the automatic restart, and return the time limit for the old leader's release.
+
+    A new generation that is down already is not started again.
+    """
     ctx, old = switch.ctx, switch.old
     limit_s, outgoing = ctx.max_outage_s, []
     if is_serving:

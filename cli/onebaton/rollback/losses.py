@@ -14,7 +14,8 @@ from onebaton.util.lists import grouped, name_some
 
 #: The table in which the probes of a rollout write.
 _DOCUMENTS = "document_pool"
-#: Of each kind of object that uses nothing outside of the database; the dump has the rest.
+#: How many objects of each kind are named, if they use nothing outside of the database. The dump
+#: has the rest.
 NAMED = 100
 NOTHING = "nothing was written since the cut"
 
@@ -61,7 +62,7 @@ def compare(comparison: Comparison, sides: Sides) -> Sequence[Difference] | Unkn
 
 
 def describe_differences(found: Sequence[Difference] | Unknown) -> tuple[str, ...]:
-    """A sentence for each dangerous one, and one for each kind of the others."""
+    """Describe each dangerous difference in a sentence, and the others in one for each kind."""
     if isinstance(found, Unknown):
         return (f"which virtual machines, images and leases changed is unknown: {found.reason}",)
     dangerous = (one for one in found if one.is_dangerous)
@@ -78,7 +79,10 @@ def require_accepted(
     retry_command: str,
     more: Sequence[str] = (),
 ) -> None:
-    """Refuse dangerous differences; ``more`` are further details."""
+    """Refuse dangerous or unknown differences, unless the operator accepts stale objects.
+
+    :param more: further details for the error.
+    """
     is_dangerous = isinstance(found, Unknown) or any(one.is_dangerous for one in found)
     if is_dangerous and not accepted.allows_stale_objects:
         raise RefusedError(

@@ -33,7 +33,11 @@ class Switch:
     new: NewGeneration
 
     def begin(self, method: RollbackMethod, notes: Sequence[str] = ()) -> None:
-        """The record is changed first, so that a run that resumes observes the old generation."""
+        """Record that the rollback has begun.
+
+        This precedes the stop of the new servers, so that a run that resumes observes the old
+        generation.
+        """
         self.ctx.require_lock()
         if self.record.state is not CutoverState.ROLLING_BACK:
             self.ctx.role.prepare_rollback(self.record, self.old.hosts)
@@ -43,7 +47,10 @@ class Switch:
         )
 
     def record_exchange(self) -> None:
-        """From here on, a later run puts the old servers' own databases back."""
+        """Record that the old servers' databases are about to be exchanged for converted copies.
+
+        From here on, a later run puts the old servers' own databases back.
+        """
         self.ctx.require_lock()
         progress = RollbackProgress(RollbackMethod.KEEP, self._was_served)
         self.record = replace(self.record, rollback=progress)
@@ -69,7 +76,10 @@ class Switch:
 
 
 class Method:
-    """This one changes no database, as is right if the new generation has never served."""
+    """How a rollback switches from the new generation to the old one.
+
+    This base class changes no database, which is right if the new generation has never served.
+    """
 
     kind: ClassVar[RollbackMethod] = RollbackMethod.RESTART
     #: For the first line of the report.
@@ -77,19 +87,26 @@ class Method:
 
     @contextmanager
     def switching(self, switch: Switch) -> Iterator[Sequence[str]]:
-        """The block starts the old servers, and gets notes. What can wait is done after it."""
+        """Stop the new servers, and prepare the old databases for the block.
+
+        The block starts the old servers, and gets the notes for the report. Work that can wait is
+        done after the block.
+        """
         switch.begin(self.kind)
         stop_and_mask_all(switch.ctx, switch.new.hosts)
         yield ()
 
     def follow_up(self, switch: Switch) -> Sequence[str]:
-        """Once the old generation serves; returns further notes."""
+        """Do what is left once the old generation serves; return further notes."""
         return losses.lost_writes(switch.sides, switch.ctx.databases) if switch.sides.new else ()
 
 
 @dataclass(frozen=True)
 class DiscardWrites(Method):
-    """``retry_command`` is the command line that runs it."""
+    """The rollback that discards the writes since the cut.
+
+    :param retry_command: the command line that runs this rollback.
+    """
 
     kind = RollbackMethod.DISCARD
     result = "the writes since the cut discarded"
@@ -130,12 +147,19 @@ class DiscardWrites(Method):
 
 
 def is_undecided(world: World, record: CutoverRecord) -> bool:
-    """The new servers keep serving if a rollback was killed early: then more may be lost."""
+    """Whether the losses of a rollback still have to be shown and accepted.
+
+    That is so before the rollback begins, and also if it was killed early: the new servers have
+    then kept serving, and more may be lost.
+    """
     return record.state is not CutoverState.ROLLING_BACK or has_new_leader(world, record)
 
 
 def remove_new_rules(reversal: Reversal, old: SshTarget) -> Sequence[str]:
-    """The zone serves, so a failure is only a note."""
+    """Remove the new release's firewall rules from the hypervisors; return notes.
+
+    The zone serves already, so a failure is only a note.
+    """
     try:
         failed = ", ".join(reversal.remove_new_rules(old))
     except OnebatonError as error:

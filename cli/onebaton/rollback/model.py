@@ -12,7 +12,7 @@ class Sides:
 
     :param old: the reachable old servers, the leader first.
     :param new: the new nodes with a readable database, the one with the newest log first.
-    :param new_schema: of those databases.
+    :param new_schema: the schema of the new nodes' databases.
     """
 
     record: CutoverRecord

@@ -25,7 +25,10 @@ UNREACHABLE = (UnavailableError, DeadlineError)
 def find_reachable(
     ctx: StepContext, world: World, record: CutoverRecord, names: Sequence[str]
 ) -> tuple[SshTarget, ...]:
-    """The reachable ones of these new machines; RefusedError if the others might keep serving."""
+    """Return the named new machines that are reachable.
+
+    :raises RefusedError: if the unreachable ones might keep serving.
+    """
     new = tuple(host_named(world, name) for name in names)
     leading = {record.node, *(m.host.name for m in world.members if m.is_leader)}
     answers = on_each(new, ctx.frontends.facts)
@@ -48,10 +51,10 @@ def find_reachable(
 
 @dataclass(frozen=True, slots=True)
 class NewGeneration:
-    """The new zone as its database lists it, so also if no server answers.
+    """The new zone as its database lists it, which works even if no server answers.
 
     :param hosts: all reachable new machines, including those that have not joined.
-    :param servers: empty if no database can be read.
+    :param servers: the zone's servers; empty if no database can be read.
     """
 
     ctx: StepContext
@@ -62,7 +65,10 @@ class NewGeneration:
     def read(
         cls, ctx: StepContext, hosts: Sequence[SshTarget], sources: Sequence[SshTarget]
     ) -> Self:
-        """``sources`` have its database, the newest first."""
+        """Read the new zone's list of servers from the first of ``sources``.
+
+        :param sources: the machines that have the new database, the newest first.
+        """
         listed: Sequence[Server] = ()
         with suppress(OnebatonError):
             listed = ctx.frontends.raft.stored_zone(sources[0]).servers if sources else ()
@@ -76,7 +82,10 @@ class NewGeneration:
         return {s: host for s in self.servers for host in self.hosts if host.address == s.address}
 
     def find_leader(self) -> SshTarget | None:
-        """RefusedError if one leads that cannot be stopped."""
+        """Return the machine of the new leader; ``None`` if no new server leads.
+
+        :raises RefusedError: if the leader cannot be reached over ssh, and so cannot be stopped.
+        """
         for server in self.servers:
             if leads(self.ctx, server):
                 if server not in self.members:
@@ -88,16 +97,16 @@ class NewGeneration:
         return None
 
     def stop_and_mask(self, leader: SshTarget | None) -> None:
-        """From here on no write is acknowledged."""
+        """Stop and mask all reachable new servers. From here on, no write is acknowledged."""
         if self.hosts:
             first = leader or self.hosts[0]
             others = [host for host in self.hosts if host != first]
             self.ctx.frontends.service.freeze(first, others, drain_s=DRAIN_S)
 
     def find_complete(self, preferred: SshTarget | None) -> SshTarget | None:
-        """Of the stopped servers, one whose tables hold every acknowledged write.
+        """Find a stopped server whose tables hold every acknowledged write; else ``None``.
 
-        A leader acknowledges a write once a majority has logged it, and it has applied it itself.
+        A leader acknowledges a write once a majority has logged it, and the leader has applied it.
         """
         answers = on_each([*self.members.values()], self.ctx.frontends.raft.log_position)
         logs = {host: log for host, log in answers.items() if isinstance(log, LogPosition)}

@@ -37,7 +37,11 @@ def plan_return(world: World, step: ReturnToNew) -> Plan:
 
 
 def require_possible(world: World) -> CutoverRecord:
-    """Refuse without an open cut-over, if an old server changed, or if a leader is unstoppable."""
+    """Return the record of the cut-over, or refuse if it cannot be rolled back.
+
+    It is refused if no cut-over is open, an old server has changed, or a new server that may lead
+    cannot be stopped.
+    """
     last_cutover = world.last_cutover
     if last_cutover is None:
         raise RefusedError(
@@ -57,7 +61,10 @@ def require_possible(world: World) -> CutoverRecord:
 
 
 def require_sound_leader(world: World) -> None:
-    """The writes since the cut are taken from the leader, so it must not be known to lack one."""
+    """Refuse if the leader's database is known to differ from the other servers'.
+
+    The writes since the cut are taken from the leader, so it must not lack any.
+    """
     leader = world.leader
     if leader is not None and leader.comparison is not None and leader.comparison.tables:
         found = diverged_finding(leader, leader.comparison, "The writes are then taken from there.")
@@ -148,7 +155,7 @@ def _old_database(
 
 
 def _unstoppable(world: World, last_cutover: CutoverRecord) -> Iterator[Finding]:
-    """An unreachable new server that may lead: it could keep serving beside the old ones."""
+    """Find unreachable new servers that may lead: they could keep serving beside the old ones."""
     new = world.node_facts | new_machines(world, last_cutover)
     leading = {last_cutover.node, *(m.host.name for m in world.members if m.is_leader)}
     for node in world.nodes:

@@ -39,16 +39,17 @@ class Comparison(Protocol):
     """The old database against the new one, whose writes are to be discarded."""
 
     def follow(self, source: SshTarget) -> Sequence[Difference]:
-        """All objects that differ now. Read-only; a later call reads only what has changed."""
+        """List all objects that differ now. Read-only; a later call reads only the changes."""
 
     def align(self) -> None:
         """Make the old databases equal: all acknowledged records applied, and no others logged."""
 
     def protect(self, *, is_complete: bool) -> Sequence[str]:
-        """Raise the old databases' counters, and lock or hold what is in use; a sentence each.
+        """Raise the old databases' counters, and lock or hold what is in use.
 
-        :param is_complete: the last :meth:`follow` has seen every write. Otherwise ids are skipped,
-            and the hypervisors are asked.
+        :param is_complete: whether the last :meth:`follow` has seen every write. If not, ids are
+            skipped, and the hypervisors are asked.
+        :returns: a sentence for each change.
         """
 
 
@@ -60,7 +61,7 @@ class Reversal(Protocol):
         """
 
     def convert(self, sides: Sides) -> AbstractContextManager[Conversion]:
-        """Copies that were not activated are removed after the block."""
+        """Open a conversion; copies that were not activated are removed after the block."""
 
     def can_hold(self, old: SshTarget) -> bool:
         """Whether this machine has the firewall that a held server needs."""
@@ -74,4 +75,7 @@ class Reversal(Protocol):
         """Describe the VMs that do not run where this server's database expects them."""
 
     def remove_new_rules(self, old: SshTarget) -> Sequence[str]:
-        """Remove firewall rules of VMs that its drivers cannot remove; returns the failed hosts."""
+        """Remove the VMs' firewall rules that the old drivers cannot remove.
+
+        :returns: the hosts on which that failed.
+        """

@@ -21,8 +21,8 @@ _COMMANDS = {"vm_pool": "onevm", "image_pool": "oneimage"}
 class Usage:
     """What the hypervisors and datastores use in another way than the stale database says.
 
-    :param locks: the level that each VM and image needs.
-    :param macs: of the leases that are in use, as numbers.
+    :param locks: the level of the lock that each VM and image needs.
+    :param macs: the MAC addresses of the leases that are in use, as numbers.
     """
 
     locks: dict[Ref, int] = field(default_factory=dict)
@@ -36,7 +36,7 @@ class Usage:
 
 
 def find_usage(pair: Pair) -> Usage:
-    """From an object whose resources differ between the old database and the new one."""
+    """Find the locks and leases for an object whose resources differ between the databases."""
     _, old, new = pair
     if old is None:
         return Usage()
@@ -62,7 +62,7 @@ def find_usage(pair: Pair) -> Usage:
 def lock(row: Row, level: int, now: float) -> str:
     """Lock a VM or an image in the name of oneadmin; returns a sentence for the report."""
     level = min(level, int(row.xml.findtext("LOCK/LOCKED") or level))
-    # The scheduler would start it a second time.
+    # A pending VM is put on hold, because the scheduler would start it a second time.
     is_pending = row.table == "vm_pool" and row.text("state") == str(_PENDING)
     for column in filter(row.values.get, ("body", "short_body")):
         with row.edit(column) as root:

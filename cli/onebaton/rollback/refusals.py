@@ -12,7 +12,7 @@ FEDERATION = Finding(
     "A slave's rollback discards its own writes. A master has none once its slaves have newer "
     "records (docs/federation.md).",
 )
-#: No change of an object removes these, so a rollback goes on to discard the writes.
+#: No change of an object removes these obstacles, so a rollback goes on to discard the writes.
 _GENERAL = ("federation", "unknown-releases")
 
 

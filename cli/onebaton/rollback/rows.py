@@ -35,7 +35,10 @@ _REGEX = {"re": "http://exslt.org/regular-expressions"}
 
 @dataclass(slots=True)
 class Row:
-    """``values`` are the stored bytes by column; the first one identifies the object."""
+    """One row of a table.
+
+    :param values: the stored bytes by column; the first column identifies the object.
+    """
 
     table: str
     values: dict[str, bytes | None]
@@ -87,7 +90,10 @@ class Row:
         return self._parsed[column]
 
     def has_same_xml(self, other: "Row", column: str) -> bool:
-        """Apart from indentation. Most rows have, and this is much faster than :meth:`flatten`."""
+        """Whether both rows have the same XML in a column, apart from indentation.
+
+        Most rows do, and this check is much faster than :meth:`flatten`.
+        """
         if column not in _XML_COLUMNS:
             return False
         try:
@@ -128,7 +134,7 @@ def list_differences(one: Row | None, other: Row | None) -> list[str]:
 
 
 def select(root: Element, xpath: str) -> list[Element]:
-    """``re:test`` of EXSLT is available."""
+    """Return the elements that match an XPath, which may use ``re:test`` of EXSLT."""
     found = root.xpath(xpath, namespaces=_REGEX)
     return [e for e in found if isinstance(e, etree._Element)] if isinstance(found, list) else []
 
@@ -159,7 +165,7 @@ def _serialise(root: Element) -> str:
 
 
 def _encoding_of(data: bytes) -> str:
-    """A table with the character set latin1 may hold either."""
+    """Guess whether the data is UTF-8 or Latin-1: a latin1 table may hold either."""
     try:
         data.decode()
     except UnicodeDecodeError:
@@ -168,7 +174,10 @@ def _encoding_of(data: bytes) -> str:
 
 
 def _walk_xml(element: Element, path: str) -> Iterator[tuple[str, str]]:
-    """Repeated elements are numbered, so that a value cannot move between them unnoticed."""
+    """Yield the path and the value of each leaf of the XML.
+
+    Repeated elements are numbered, so that a value cannot move between them unnoticed.
+    """
     for tag, children in grouped((child.tag, child) for child in element).items():
         for number, child in enumerate(children):
             place = f"{path}/{tag}{f'#{number}' if number else ''}".removeprefix("/")

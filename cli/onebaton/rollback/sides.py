@@ -21,7 +21,7 @@ def new_machines(world: World, last_cutover: CutoverRecord) -> dict[str, FrontEn
 
 
 def old_machines(world: World, record: CutoverRecord) -> dict[SshTarget, FrontEndFacts]:
-    """Those that answer, the leader first."""
+    """The old generation's machines that answer, with their facts; the leader comes first."""
     seen = world.node_facts | {member.host.name: member.facts for member in world.members}
     servers = sorted(record.zone.servers, key=lambda server: server.id != record.leader_id)
     hosts = (host_of(world, server) for server in servers)
@@ -30,7 +30,8 @@ def old_machines(world: World, record: CutoverRecord) -> dict[SshTarget, FrontEn
 
 def find_sides(world: World, record: CutoverRecord) -> Sides:
     leader = world.leader.host.name if world.leader is not None else ""
-    # Only a single server is cut over to the same schema. Otherwise that is an unmigrated seed.
+    # Only a single server is cut over to the same schema. In a larger zone, a database of the old
+    # schema is an unmigrated seed.
     seeded = record.schema if len(record.zone.servers) > 1 else None
     ranks = sorted(
         (
@@ -57,7 +58,7 @@ def may_have_served(world: World, record: CutoverRecord) -> bool:
         return True
     if (first := new_machines(world, record).get(record.node)) is None:
         return False
-    # A failed cut masks it, and may then allow the old servers to start by themselves.
+    # A failed cut masks the new server, and may then allow the old servers to start by themselves.
     return has_written(record, first) or (is_released(record, first) and not first.oned_masked)
 
 

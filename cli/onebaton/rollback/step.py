@@ -97,7 +97,11 @@ class RollBack(Step):
 
 
 def _give_files_to_winner(switch: Switch) -> None:
-    """At once: after a slow or interrupted start, another server than the prepared one may lead."""
+    """Give the current local files to the old server that has won the election.
+
+    This is done at once: after a slow or interrupted start, the winner may not be the server that
+    was prepared.
+    """
     for server, host in switch.old.servers.items():
         if leads(switch.ctx, server):
             switch.ctx.mover.gather_on(replace(Machines.of(switch.world, host), kept=frozenset()))

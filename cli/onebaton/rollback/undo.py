@@ -52,7 +52,10 @@ def close_decision(ctx: StepContext, world: World) -> None:
 
 
 def is_to_be_undone(world: World, *, discard: bool) -> bool:
-    """``discard`` also gives up converted databases on which the old servers do not serve."""
+    """Whether an interrupted rollback that keeps the writes has to be undone first.
+
+    :param discard: also give up converted databases on which the old servers do not serve.
+    """
     progress = world.last_cutover.rollback if world.last_cutover is not None else None
     if progress is None or progress.method is not RollbackMethod.KEEP:
         return False
@@ -61,7 +64,11 @@ def is_to_be_undone(world: World, *, discard: bool) -> bool:
 
 
 def undo(record: CutoverRecord, old: OldGeneration, new: NewGeneration, reversal: Reversal) -> None:
-    """A new generation that does not start is only a warning: it may be why it is rolled back."""
+    """Stop the held old servers, restart the new generation, and put the old databases back.
+
+    The converted copies are removed. If the new generation does not start, that is only a warning:
+    its failure may be the reason for the rollback.
+    """
     ctx = old.ctx
     _stop_held(old)
     if record.state is CutoverState.ROLLING_BACK:
@@ -78,7 +85,11 @@ def undo(record: CutoverRecord, old: OldGeneration, new: NewGeneration, reversal
 
 
 def _stop_held(old: OldGeneration) -> None:
-    """Refuses if an operator has started one by hand, while the zone was down."""
+    """Stop and mask the held old servers.
+
+    :raises RefusedError: if an operator has started or unmasked one by hand while the zone was
+        down.
+    """
     for host, facts in on_each(old.hosts, old.ctx.frontends.facts).items():
         if not isinstance(facts, FrontEndFacts):
             continue
@@ -94,7 +105,10 @@ def _stop_held(old: OldGeneration) -> None:
 
 
 def _dump_converted(old: OldGeneration) -> None:
-    """Released servers may have served, and then only a majority of them has those writes."""
+    """Dump the converted databases before their removal; refuse unless a majority is dumped.
+
+    Released servers may have served, and then only a majority of them has those writes.
+    """
     ctx = old.ctx
     name = f"converted-{datetime.fromtimestamp(ctx.clock.now(), UTC):%Y%m%dT%H%M%S}"
     results = on_each(old.hosts, lambda host: ctx.dumps.keep_dump(host, [host], name))
@@ -111,6 +125,11 @@ def _dump_converted(old: OldGeneration) -> None:
 
 @dataclass(frozen=True, slots=True)
 class ReturnToNew(Step):
+    """Undo an interrupted rollback: the new generation serves, and converted copies are removed.
+
+    If the old servers were released already, they are stopped and their databases are dumped first.
+    """
+
     restarts_zone = True
     reversal: Reversal = field(compare=False, repr=False)
 
