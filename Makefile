@@ -185,7 +185,8 @@ bench: setup ## Run the benchmarks
 	@for bench in tests/bench/bench_*.py; do \
 	    $(BIN)/python -m "tests.bench.$$(basename "$$bench" .py)"; done
 
-docs: needs-docs ## Build the documentation site in .cache/site; fails on a broken link
+docs: needs-docs ## Update docs/settings.md, and build the documentation site in .cache/site; fails on a broken link
+	@$(BIN)/python docs/settings.py > docs/settings.md
 	@NO_MKDOCS_2_WARNING=1 $(BIN)/mkdocs build --strict --quiet
 	@echo "built: .cache/site/index.html"
 

@@ -58,6 +58,7 @@ nav:
       - Disks, images and edits: local-files.md
       - Cloud checks: verify.md
   - Operate:
+      - Emergencies: emergencies.md
       - Troubleshooting: troubleshooting.md
       - Doctor and drift: health.md
       - Day-two operations: day-two.md
@@ -74,6 +75,7 @@ nav:
       - Commands: commands.md
       - Settings: settings.md
       - Errors: messages.md
+      - Accepting a loss: losses.md
       - Support: support.md
       - Figures: figures.md
       - Guarantees and exit statuses: promises.md

@@ -5,11 +5,9 @@ They are generated at each build and never committed, so they cannot differ from
 
 import ast
 import importlib
-import json
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 import typer
 from mkdocs.config.defaults import MkDocsConfig
@@ -17,7 +15,6 @@ from mkdocs.structure.files import File, Files
 from typer.cli import get_docs_for_click
 
 from onebaton import errors
-from onebaton.config.load import schema
 from onebaton.health.doctor import CHECKS
 from onebaton.main import COMMANDS
 
@@ -29,7 +26,6 @@ def on_files(files: Files, config: MkDocsConfig) -> None:
     pages = {
         "index.md": (ROOT / "README.md").read_text("utf-8").replace("](docs/", "]("),
         "commands.md": "\n".join(_commands()),
-        "settings.md": "\n".join(_settings()),
         "messages.md": "\n".join(_messages()),
     }
     for name, text in pages.items():
@@ -45,85 +41,6 @@ def _commands() -> Iterator[str]:
         yield get_docs_for_click(
             obj=group.commands[name], ctx=context, indent=1, name=name, call_prefix="onebaton"
         )
-
-
-# Settings
-
-#: How a type of the JSON Schema is called on the page.
-TYPES = {
-    "ipv4": "address",
-    "ipv4interface": "address/prefix",
-    "ipv4network": "subnet",
-    "string": "text",
-    "integer": "number",
-    "boolean": "true or false",
-    "object": "mapping",
-}
-#: A setting that says where a secret is.
-SOURCE = "#/$defs/SecretSource"
-
-
-def _settings() -> Iterator[str]:
-    """A heading for each section of ``cluster.yaml``, with a table of its settings."""
-    whole: Any = schema()
-    yield "# Settings of cluster.yaml\n"
-    yield "`onebaton init --full` writes a file with all of them. `onebaton config schema` prints"
-    yield "the JSON Schema, with which editors complete and check them.\n"
-    yield from _section(whole, whole["$defs"], "")
-    yield "\n## Secrets\n"
-    yield "A secret is never in the file. A setting of the type *secret* says where it is:\n"
-    yield from _section(whole["$defs"]["SecretSource"], whole["$defs"], "")
-
-
-def _section(section: Mapping[str, Any], kinds: Mapping[str, Any], prefix: str) -> Iterator[str]:
-    """The table of a section, then the sections in it."""
-    inner: list[tuple[str, Mapping[str, Any]]] = []
-    rows: list[str] = []
-    for name, setting in section["properties"].items():
-        options = setting.get("oneOf") or setting.get("anyOf") or [setting.get("items", setting)]
-        found = [kinds[one["$ref"].rpartition("/")[2]] for one in options if _is_section(one)]
-        inner += [(name, one) for one in found]
-        if not found or "items" in setting:
-            about = setting.get("description", "").replace("|", "\\|")
-            default = _default(setting, required=name in section.get("required", ()))
-            rows.append(f"| `{name}` | {_type(setting)} | {default} | {about} |")
-    if rows:
-        yield "| setting | type | default | description |\n|---|---|---|---|"
-        yield from rows
-    for name, one in inner:
-        key = f"{prefix}{name}"
-        kind = one["properties"].get("kind", {}).get("const")
-        title = f"{key} of the kind {kind}" if kind else key
-        yield f"\n### {title}\n" if prefix else f"\n## {title}\n"
-        yield f"{one.get('description', '')}\n"
-        yield from _section(one, kinds, f"{key}.")
-
-
-def _is_section(kind: Mapping[str, Any]) -> bool:
-    return kind.get("$ref", SOURCE) != SOURCE
-
-
-def _default(setting: Mapping[str, Any], *, required: bool) -> str:
-    value = setting.get("default")
-    if required or value is None:
-        return "required" if required else ""
-    return f"`{value if isinstance(value, str) else json.dumps(value)}`"
-
-
-def _type(kind: Mapping[str, Any]) -> str:
-    """The type of a setting, in words."""
-    if kind.get("deprecated"):
-        return "retired"
-    if "anyOf" in kind:
-        return _type(kind["anyOf"][0])
-    if "$ref" in kind:
-        return "section" if _is_section(kind) else "[secret](#secrets)"
-    if "enum" in kind or "const" in kind:
-        return " or ".join(f"`{value}`" for value in kind.get("enum", [kind.get("const")]))
-    if "items" in kind:
-        return f"list: {_type(kind['items'])}"
-    name = kind.get("format") or kind["type"]
-    return TYPES.get(name, name)
 
 
 # Messages

@@ -1,9 +1,12 @@
-"""The tests and make targets that the page on tests and the contributor's guide name exist."""
+"""The manual agrees with the code."""
 
 import re
+import runpy
 from pathlib import Path
 
 import pytest
+
+from onebaton.config.inventory import _BAKED, _OTHER_KINDS
 
 ROOT = Path(__file__).parents[2]
 PAGES = ("docs/tests.md", "CONTRIBUTING.md")
@@ -22,3 +25,13 @@ def test_named_make_targets_exist(page: str) -> None:
     targets = set(re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text(), re.MULTILINE))
     assert named
     assert named <= targets
+
+
+def test_the_reference_of_the_settings_is_current(capsys) -> None:
+    runpy.run_path(str(ROOT / "docs/settings.py"), run_name="__main__")
+    assert (ROOT / "docs/settings.md").read_text() == capsys.readouterr().out, "run `make docs`"
+
+
+def test_each_kind_of_item_is_in_the_table_of_losses() -> None:
+    listed = set(re.findall(r"`([a-z-]+):", (ROOT / "docs/losses.md").read_text()))
+    assert {*_BAKED, *_OTHER_KINDS} <= listed
