@@ -17,7 +17,7 @@ from tests.real.on_files.checker import require_intact
 from tests.real.on_files.patient import PatientSite
 from tests.real.on_files.site import FileSite
 from tests.real.on_files.users import held
-from tests.real.on_files.using import adopt_as_hosts, wait_for_new_leader, working
+from tests.real.on_files.using import adopt_as_hosts, spread_logs, wait_for_new_leader, working
 from tests.real.packages import LATEST
 from tests.real.services import hooks
 from tests.real.services.clients import REQUESTS, Client
@@ -122,6 +122,7 @@ class Journey:
     def crash(self) -> Figures:
         """The leader's oned is killed. Requests may fail, so only the pauses count."""
         estate = self.zone.estate
+        spread_logs(self._site)
         with self._measuring(GatedService.find(self._site)) as (figures, _):
             crash_leader(estate)
         self.administrator.onebaton("recover")
