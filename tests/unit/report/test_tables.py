@@ -271,7 +271,7 @@ def test_a_plan_fits_100_columns_also_in_a_log(goal, width, monkeypatch):
     text = shown(plan, monkeypatch, width)
     assert max(map(len, text.splitlines())) <= min(width or 100, 100)
     words = {word.rstrip(";") for word in shown(plan, monkeypatch, 5000, verbose=True).split()}
-    table = text.partition("spare\n")[2].partition("spare:")[0].split()
+    table = text.partition("#  step\n")[2].partition("\n\n")[0].split()
     assert table
     assert [word for word in table if word.rstrip(";") not in words and not word.isdigit()] == []
 

@@ -25,4 +25,4 @@ def test_a_resumed_run_continues_them():
 
 
 def test_another_plan_is_numbered_anew():
-    assert StepNumbers.resume(PLAN, ["provision", "cut"]).label("cut") == "[2/2]"
+    assert StepNumbers.resume(PLAN, ["provision", "cut"]).label("provision") == "[1/2]"
