@@ -1,12 +1,13 @@
 # shellcheck shell=bash
 # On a hypervisor, for sh: print "knocked", and a letter for each ADDRESS:PORT: open, refused, filtered.
 : "${places:?}" "${connect_s:?}"
+source ../node/access/connect.sh
 
 # A front-end is trusted by the others, so it shows nothing of their firewalls.
 [ ! -e /usr/bin/oned ] || exit 0
 states=$(for place in $places; do
   {
-    said=$(LC_ALL=C timeout "$connect_s" bash -c ': < "/dev/tcp/$0/$1"' "${place%:*}" "${place##*:}" 2>&1) && said=open
+    said=$(can_connect "$connect_s" "${place%:*}" "${place##*:}" 2>&1) && said=open
     case $said in open) state=o ;; *refused*) state=r ;; *) state=f ;; esac
     echo "$place $state"
   } &

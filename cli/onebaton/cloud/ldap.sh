@@ -1,5 +1,6 @@
 # shellcheck shell=bash
 # Checks of the LDAP servers, for local.sh.
+source ../node/access/connect.sh
 
 # Print host, port and hand-written group map of each server in ldap_auth.conf.
 ldap_servers() {
@@ -14,8 +15,7 @@ check_ldap() {
   local said status=fail
   # The packaged file names localhost.
   [ "$1" != localhost ] || status=absent
-  # shellcheck disable=SC2016 # expanded by the shell that runs it
-  if said=$(timeout $((5 * ${DEADLINE_FACTOR:-1})) bash -c 'exec 3<>"/dev/tcp/$1/$2"' connect "$1" "$2" 2>&1); then
+  if said=$(can_connect $((5 * ${DEADLINE_FACTOR:-1})) "$1" "$2" 2>&1); then
     result "ldap:$1" "$2" ok
   else
     said=${said%%$'\n'*}

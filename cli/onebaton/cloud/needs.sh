@@ -1,14 +1,15 @@
 # shellcheck shell=bash
 # Turns references into results of local.sh, and tries the outside services among them.
+source ../node/access/connect.sh
 source ../node/inspection/needs.sh
 
 # try_service service|tls HOST:PORT. Nothing is sent but a handshake.
 try_service() {
-  local limit=(timeout $((5 * ${DEADLINE_FACTOR:-1})))
+  local limit_s=$((5 * ${DEADLINE_FACTOR:-1}))
   if [ "$1" = tls ]; then
-    "${limit[@]}" openssl s_client -connect "$2" -verify_return_error
+    timeout "$limit_s" openssl s_client -connect "$2" -verify_return_error
   else
-    "${limit[@]}" bash -c ': < "/dev/tcp/$0/$1"' "${2%:*}" "${2##*:}"
+    can_connect "$limit_s" "${2%:*}" "${2##*:}"
   fi &>/dev/null </dev/null
 }
 

@@ -3,6 +3,7 @@
 # from this one, users can change the disks there. So the node hides its own, and no VM boots them
 # after the next failover.
 : "${vips:?}" "${port:?}"
+source ../node/access/connect.sh
 source directories.sh
 source renames.sh
 
@@ -24,8 +25,7 @@ held=$(ip -o address show to "$vip/32")
 [ ! -L /etc/systemd/system/opennebula.service ] || exit 0
 # A hypervisor may still be sending a VM's files.
 ! pgrep -u oneadmin '^sshd' > /dev/null || exit 0
-# shellcheck disable=SC2016 # for the inner shell
-timeout 3 bash -c ': < "/dev/tcp/$0/$1"' "$vip" "$port" 2>/dev/null || exit 0
+can_connect 3 "$vip" "$port" 2>/dev/null || exit 0
 take_turn
 [ -e $may_have_led ] || exit 0
 for_each_directory hide_directory

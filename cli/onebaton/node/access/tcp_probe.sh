@@ -3,11 +3,12 @@
 # connection counts as an answer, because a packet came back, unless must_listen is yes.
 : "${connect_timeout_s:?}" "${must_listen:?}"
 : "${own_address?}"  # announced to all neighbours first; may be empty
+source connect.sh
 source ../service/unit.sh
 
 probe() {
   local said
-  if said=$(timeout "$connect_timeout_s" bash -c 'exec 3<>"/dev/tcp/$0/$1"' "$1" "$2" 2>&1); then
+  if said=$(can_connect "$connect_timeout_s" "$1" "$2" 2>&1); then
     echo "$1 $2"
   elif [ "$must_listen" = no ]; then
     case "$said" in *refused*|*reset*) echo "$1 $2";; esac

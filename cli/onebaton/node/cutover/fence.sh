@@ -9,6 +9,7 @@
 : "${table:?}" "${port:?}" "${ssh_port:?}"
 # Addresses with an API, to test the fence with.
 : "${outside?}"
+source ../access/connect.sh
 source ../access/errors.sh
 
 ! compgen -G '/run/onebaton-drivers-*' >/dev/null ||
@@ -44,7 +45,7 @@ table inet $table {
 RULES
 reached=$(
   for address in $outside; do
-    (! timeout 1 bash -c "exec 3<>/dev/tcp/$address/$port" 2>/dev/null || echo "$address") &
+    (! can_connect 1 "$address" "$port" 2>/dev/null || echo "$address") &
   done
   wait
 )

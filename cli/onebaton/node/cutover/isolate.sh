@@ -1,6 +1,7 @@
 # shellcheck shell=bash
 # Isolate a rehearsal's node before it gets a secret. Standard input has an archive (isolation.py).
 : "${outside:?}" "${port:?}"  # an API to test the fence with
+source ../access/connect.sh
 source ../access/errors.sh
 
 # A virtual machine may have shares of its host, and mounts of its image.
@@ -10,7 +11,7 @@ umount --all --lazy --types $shared
 
 (umask 022; tar -x -m -f - -C /)
 nft -f /etc/onebaton/isolation.nft
-if timeout 1 bash -c ': < "/dev/tcp/$0/$1"' "$outside" "$port" 2>/dev/null; then
+if can_connect 1 "$outside" "$port" 2>/dev/null; then
   fail isolation-leaks "the rehearsal's node {host} reaches $outside through its fence" \
     'Check nftables on the node (`nft list ruleset`). It has none of the secrets yet.'
 fi
