@@ -16,14 +16,9 @@ from onebaton.model.zone import SOLO_ID, RaftState, Server, Zone, grpc_endpoint
 from onebaton.rollout.observed import stage_of
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.admission import is_waiting_as, start_outside
+from onebaton.rollout.steps.prediction import predict_server_ids, with_facts
 from onebaton.rollout.steps.proof import require_parity_after_catch_up, until_caught_up
-from onebaton.rollout.steps.step import (
-    Step,
-    StepContext,
-    host_named,
-    predict_server_ids,
-    with_facts,
-)
+from onebaton.rollout.steps.step import Step, StepContext, host_named
 from onebaton.util.plural import plural
 
 COMPLETE_STAGES = (PremigrationStage.MIGRATED, PremigrationStage.HELD)

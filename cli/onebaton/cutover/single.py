@@ -9,8 +9,9 @@ from onebaton.model.node import SshTarget
 from onebaton.model.world import World
 from onebaton.model.zone import Server
 from onebaton.rollout.situation import Situation
+from onebaton.rollout.steps.prediction import with_facts
 from onebaton.rollout.steps.proof import wait_one_vip_holder, wait_write_through
-from onebaton.rollout.steps.step import Step, StepContext, host_named, with_facts
+from onebaton.rollout.steps.step import Step, StepContext, host_named
 
 
 @dataclass(frozen=True, slots=True)

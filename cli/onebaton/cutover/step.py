@@ -21,20 +21,17 @@ from onebaton.model.zone import Quorum, Server
 from onebaton.rollout.desired import MethodName
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.files import FileHandOver
-from onebaton.rollout.steps.proof import wait_one_vip_holder
-from onebaton.rollout.steps.step import (
+from onebaton.rollout.steps.prediction import (
     SOME_TIME,
-    Step,
-    StepContext,
     booted,
-    host_named,
-    leader_of,
     leading_alone,
     predict_server_ids,
     spec_named,
     stopped,
     with_facts,
 )
+from onebaton.rollout.steps.proof import wait_one_vip_holder
+from onebaton.rollout.steps.step import Step, StepContext, host_named, leader_of
 
 #: Placeholder for the digest of the secrets on an unreachable machine.
 UNKNOWN_DIGEST = "unknown"

@@ -39,16 +39,9 @@ from onebaton.rollout.plan import (
     restart,
 )
 from onebaton.rollout.situation import Situation
+from onebaton.rollout.steps.prediction import booted, leading_alone, spec_named, with_members
 from onebaton.rollout.steps.proof import wait_leads_alone
-from onebaton.rollout.steps.step import (
-    Step,
-    StepContext,
-    booted,
-    host_named,
-    leading_alone,
-    spec_named,
-    with_members,
-)
+from onebaton.rollout.steps.step import Step, StepContext, host_named
 
 
 def plan_bootstrap(desired: DesiredState, world: World) -> Plan:

@@ -8,7 +8,7 @@ from tests.fakes.planned.zone import Lab, zone
 
 from onebaton.model.cutover import CutoverPhase, CutoverRecord
 from onebaton.model.world import World
-from onebaton.rollout.steps.step import stopped
+from onebaton.rollout.steps.prediction import stopped
 
 
 @dataclass

@@ -12,6 +12,7 @@ from onebaton.model.world import Health, Member, World
 from onebaton.model.zone import Quorum, RaftState, Server
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.files import FileHandOver
+from onebaton.rollout.steps.prediction import stopped_member
 from onebaton.rollout.steps.proof import (
     leads,
     require_parity,
@@ -28,7 +29,6 @@ from onebaton.rollout.steps.step import (
     member_named,
     preparing,
     require_leads,
-    stopped_member,
 )
 
 #: How long the old leader accepts no new requests before it is killed. In that time all earlier

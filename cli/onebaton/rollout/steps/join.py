@@ -25,6 +25,17 @@ from onebaton.rollout.steps.admission import (
     start_outside,
     wait_until_released,
 )
+from onebaton.rollout.steps.prediction import (
+    booted,
+    following,
+    known_in,
+    predict_server_ids,
+    running,
+    spec_named,
+    with_facts,
+    with_member,
+    with_members,
+)
 from onebaton.rollout.steps.proof import (
     prepare_start,
     require_parity_or_stop,
@@ -38,20 +49,11 @@ from onebaton.rollout.steps.step import (
     FollowerStep,
     Step,
     StepContext,
-    booted,
-    following,
     host_named,
     host_of,
-    known_in,
     leader_of,
     member_named,
-    predict_server_ids,
     require_leads,
-    running,
-    spec_named,
-    with_facts,
-    with_member,
-    with_members,
 )
 
 

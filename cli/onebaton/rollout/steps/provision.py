@@ -11,6 +11,7 @@ from onebaton.model.image import short_name
 from onebaton.model.node import NodeSpec, NodeState
 from onebaton.model.world import World
 from onebaton.rollout.situation import Situation
+from onebaton.rollout.steps.prediction import with_facts, with_new_nodes, without_nodes
 from onebaton.rollout.steps.proof import require_good_source, require_same_secrets
 from onebaton.rollout.steps.step import (
     Step,
@@ -18,9 +19,6 @@ from onebaton.rollout.steps.step import (
     desired_nodes,
     host_named,
     inventory_sources,
-    with_facts,
-    with_new_nodes,
-    without_nodes,
 )
 
 

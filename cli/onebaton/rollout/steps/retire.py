@@ -11,21 +11,23 @@ from onebaton.model.world import Member, World
 from onebaton.model.zone import RaftState, Server, majority
 from onebaton.rollout.observed import is_stopped_and_masked
 from onebaton.rollout.situation import Situation
-from onebaton.rollout.steps.proof import require_stopped_and_masked, wait_leads
-from onebaton.rollout.steps.step import (
+from onebaton.rollout.steps.prediction import (
     SOME_TIME,
-    FollowerStep,
-    StepContext,
-    desired_nodes,
-    host_of,
-    leader_of,
-    require_leads,
     stopped,
     stopped_member,
     with_member,
     with_members,
     with_new_nodes,
     without_nodes,
+)
+from onebaton.rollout.steps.proof import require_stopped_and_masked, wait_leads
+from onebaton.rollout.steps.step import (
+    FollowerStep,
+    StepContext,
+    desired_nodes,
+    host_of,
+    leader_of,
+    require_leads,
 )
 
 
