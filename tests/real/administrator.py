@@ -26,11 +26,13 @@ class Administrator:
     """Uses only the command line and the configuration file.
 
     :param transcript: file to which each command and its output are appended.
+    :param program: the onebaton that runs ``adopt`` and ``assess``.
     """
 
     estate: Estate
     packages: Packages
     transcript: Path
+    program: Path = Path(sys.executable).parent / "onebaton"
 
     @property
     def config(self) -> Path:
@@ -71,7 +73,7 @@ class Administrator:
         """A command that gets the zone's address and logins instead of ``cluster.yaml``."""
         estate = self.estate
         return [
-            *(str(Path(sys.executable).parent / "onebaton"), command),
+            *(str(self.program), command),
             estate.own_address or estate.vips[0],
             *("--password-file", str(estate.folder / "oneadmin_password")),
             *("--ssh-key", str(estate.folder / "ssh_key")),
