@@ -36,7 +36,11 @@ class HeldDownload:
         wait_until(
             "the download", lambda: self._read().findtext("STATE") == READY, timeout_s=TIMEOUT_S
         )
-        digest = self._estate.sh(host, f"sha256sum {self._read().findtext('SOURCE')}").split()[0]
+        # A qcow2 datastore converts what it has downloaded.
+        source, raw = self._read().findtext("SOURCE"), f"/var/tmp/download-{self.image}"
+        digest = self._estate.sh(
+            host, f"qemu-img convert -O raw {source} {raw} && sha256sum {raw} && rm {raw}"
+        ).split()[0]
         assert digest == hashlib.sha256(CONTENT).hexdigest()
 
 
