@@ -31,6 +31,7 @@ PORTS = {"OneGate": 5030, "OneFlow": 2474, "the TLS proxy": 443}
 RUNNING, DONE, UNDEPLOYED = (3, 3), (6, 0), (9, 0)
 #: ``STATE`` of a host.
 MONITORED = "2"
+NETWORK_READY = "1"
 TIMEOUT_S = 600.0
 
 
@@ -248,6 +249,12 @@ def set_up_like_minione(estate: Estate) -> Cloud:
     cloud.set_up("localhost")
     addresses = "AR = [ TYPE = IP4, IP = 172.16.100.2, SIZE = 100 ]"
     network = f"NAME = vnet\nVN_MAD = fw\nBRIDGE = minionebr\nSECURITY_GROUPS = 0\n{addresses}"
-    estate.call(estate.vip, "one.vn.allocate", network, -1)
+    number = estate.call(estate.vip, "one.vn.allocate", network, -1)
+
+    def gives_leases() -> bool:
+        info = estate.call(estate.vip, "one.vn.info", number)
+        return ET.fromstring(info).findtext("STATE") == NETWORK_READY
+
+    wait_until("the network", gives_leases, timeout_s=TIMEOUT_S)
     estate.call(estate.vip, "one.template.update", 0, "NIC = [ NETWORK = vnet ]", 1)
     return cloud
