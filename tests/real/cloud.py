@@ -31,6 +31,7 @@ PORTS = {"OneGate": 5030, "OneFlow": 2474, "the TLS proxy": 443}
 RUNNING, DONE, UNDEPLOYED = (3, 3), (6, 0), (9, 0)
 #: ``STATE`` of a host.
 MONITORED = "2"
+#: ``STATE`` of a virtual network.
 NETWORK_READY = "1"
 TIMEOUT_S = 600.0
 

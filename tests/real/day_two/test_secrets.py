@@ -27,6 +27,12 @@ def list_served(repository: Repository) -> set[str]:
     }
 
 
+def require_flow_logs_in(repository: Repository) -> None:
+    """OneFlow lists the services only if oned accepts serveradmin's token."""
+    repository.site.wait_for_flow()
+    assert "DOCUMENT_POOL" in repository.site.ask_flow("GET", "/service").json()
+
+
 def test_exec(repository: Repository):
     node = f"{repository.zone.estate.name}-{repository.generation}2"
     assert "kvm1" in repository.sh("onebaton exec -- onehost list")
@@ -87,8 +93,7 @@ def test_serveradmins_password(repository: Repository, administrator: Administra
     assert len(logins) == 1
     assert former.strip() not in logins
     assert logins.pop().partition(":")[2] not in administrator.transcript.read_text()
-    # OneFlow answers only if oned accepts its token.
-    repository.site.wait_for_flow()
+    require_flow_logs_in(repository)
     administrator.onebaton("doctor")
     administrator.onebaton("switchover")
-    repository.site.wait_for_flow()
+    require_flow_logs_in(repository)
