@@ -31,7 +31,9 @@ IMAGES = "podman images --format '{{.Repository}}:{{.Tag}} {{.ID}}' | sort"
 NEEDRESTART = "/etc/needrestart/conf.d"
 #: In automatic mode, as Ubuntu 24.04 has it.
 INSTALL_NEEDRESTART = f"""
-apt-get update --quiet </dev/null && apt-get install --yes needrestart </dev/null
+grep -r -l file:/var/cache/packages /etc/apt | xargs sed -i '/file:/d'  # only for the image's build
+apt-get update --quiet </dev/null
+apt-get install --yes --no-install-recommends needrestart </dev/null
 echo '$nrconf{{restart}} = "a";' > {NEEDRESTART}/automatic.conf
 """
 
@@ -209,7 +211,8 @@ def test_nodes_outlast_an_update_of_libc_under_needrestart(lab: HostedLab):
         """Whether the nodes' units were restarted."""
         runs = "systemctl show --property InvocationID 'onebaton-node-*'"
         before = run_script(PLAIN, runs)
-        run_script(PLAIN, "apt-get install --reinstall --yes libc6 </dev/null")
+        said = run_script(PLAIN, "apt-get install --reinstall --yes libc6 </dev/null")
+        assert "Setting up libc6" in said
         return run_script(PLAIN, runs) != before
 
     run_script(PLAIN, INSTALL_NEEDRESTART)
