@@ -68,6 +68,7 @@ def record_block(administrator: Administrator, block: re.Match[str]) -> str:
     for own, shown in {
         f" --config {administrator.config}": "",
         f"{administrator.estate.folder}/": "",
+        f"{administrator.estate.folder.relative_to(ROOT)}/": "",
         administrator.packages.location: "/srv/packages",
     }.items():
         output = output.replace(own, shown)
