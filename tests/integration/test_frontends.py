@@ -34,6 +34,7 @@ from onebaton.node.inspection.facts import facts_script
 from onebaton.process import ProgramError
 
 pytestmark = pytest.mark.integration
+ANY_ADDRESS = "0.0.0.0"  # noqa: S104 - in a container of the lab
 
 
 @pytest.fixture(scope="module")
@@ -93,6 +94,24 @@ def test_its_configuration_is_ours_and_the_rest_the_packages(lab, one):
     assert removed
     assert not any("MAD" in line or "LOG " in line for line in removed)
     assert lab.vip.address in lab.sh(one, "grep MONITOR_ADDRESS /etc/one/monitord.conf")
+
+
+def test_a_service_that_listens_elsewhere_is_not_one_of_the_virtual_ip(lab, one):
+    def is_listed(address: str) -> bool:
+        listener = f"timeout 60 python3 -m http.server --bind {address} --directory /srv 13013"
+        lab.sh(one, f"systemd-run --quiet --collect --unit listener {listener}")
+        wait_for(lambda: lab.sh(one, "ss -Hltn sport = :13013"), "the listener")
+        found = lab.frontends.facts(one).service_ports
+        lab.sh(one, "systemctl stop listener")
+        return ("oneform", 13013) in found
+
+    lab.sh(one, "echo ':port: 13013' > /etc/one/oneform-server.conf")
+    try:
+        assert ("oneform", 13013) in lab.frontends.facts(one).service_ports
+        addresses = (ANY_ADDRESS, lab.vip.address, "127.0.0.1", one.address)
+        assert [is_listed(address) for address in addresses] == [True, True, False, False]
+    finally:
+        lab.sh(one, "rm /etc/one/oneform-server.conf")
 
 
 def test_no_password_leaves_with_the_facts(lab, one):

@@ -107,7 +107,7 @@ class FrontEndFacts:
     :param premigrated: if set, ``database`` and ``schema`` describe this copy.
     :param parked_at: when an operator parked its server; ``None`` if it is not parked.
     :param cluster: name of the onebaton cluster that configured it; ``None`` if none did.
-    :param service_ports: name and port of each installed service, if it holds the virtual IP.
+    :param service_ports: name and port of each service at the virtual IP, if it holds that.
     """
 
     oned_active: bool

@@ -17,6 +17,21 @@ note() {
   { [ ! -e "$2" ] || content=$(< "$2"); } 2>/dev/null || content=
   echo "$1=${content//$'\n'/ }"
 }
+# list_services_at ADDRESS…: omit a service that listens only on other addresses, as a miniONE's
+# OneGate does on its bridge. One that does not listen at all is listed, because it is down.
+list_services_at() {
+  list_service_ports | awk -v addresses="$* 0.0.0.0 * [::]" '
+    BEGIN {
+      split(addresses, listed, " ")
+      for (i in listed) is_wanted[listed[i]] = 1
+      while (("ss -Hltn" | getline) > 0) {
+        port = address = $4; sub(/.*:/, "", port); sub(/:[0-9]+$/, "", address)
+        listens[port] = 1
+        if (address in is_wanted) answers[port] = 1
+      }
+    }
+    !($2 in listens) || $2 in answers'
+}
 shown=$(systemctl show -p ActiveState,LoadState,UnitFileState "$unit")
 echo "$shown"
 if [[ $shown == *=deactivating* ]] && [ -z "$(oned_processes)" ]; then echo ended=yes; fi
@@ -30,7 +45,7 @@ for one in $vips; do
 done
 echo "vips=$held"
 echo "lacks_vips=$lacking"
-if [ -n "$held" ]; then echo "services=$(list_service_ports | paste -s -d ,)"; fi
+if [ -n "$held" ]; then echo "services=$(list_services_at "$held" | paste -s -d ,)"; fi
 echo "package=$({ dpkg-query -W -f='${db:Status-Status} ${source:Upstream-Version}' opennebula ||
   rpm -q --qf 'installed %{VERSION}' opennebula; } 2>/dev/null || true)"
 echo "secrets=$(secret_digest)"
