@@ -62,6 +62,7 @@ CALLS: dict[str, Callable[[FrontEnds, SshTarget], object]] = {
     "start": lambda port, host: port.service.start(host, timeout_s=TIMEOUT_S),
     "start_waiting": lambda port, host: port.service.start_waiting(host, ANY, term=1),
     "start_held": lambda port, host: port.service.start_held(host, leads=False, serving=()),
+    "start_held_solo": lambda port, host: port.service.start_held_solo(host),
     "wait_admissible": lambda port, host: port.service.wait_admissible(host, timeout_s=TIMEOUT_S),
     "admit": lambda port, host: port.service.admit(host, term=1),
     "restart_alone": lambda port, host: port.service.restart_alone(host, ANY),
@@ -123,7 +124,8 @@ def test_every_method_is_called_on_an_unreachable_machine():
     members = (inspect.getmembers(p, inspect.isfunction) for p in parts if Protocol in p.__bases__)
     methods = {name for found in members for name, _ in found if not name.startswith("_")}
     # With an empty inventory, apply_inventory needs no machine: see test_inventory.py.
-    assert methods == {*CALLS, "apply_inventory", "facts_of", "wait_ready", "freeze"}
+    others = {"apply_inventory", "facts_of", "wait_ready", "freeze", "prepare_services"}
+    assert methods == {*CALLS, *others}
 
 
 @pytest.mark.parametrize("method", CALLS)

@@ -66,7 +66,7 @@ def test_what_new_nodes_would_lack_is_a_decision_before_the_bake(lab: Lab, tmp_p
     unmet = {item.id: item for item in without_fate(found, config)}
     assert {name: (item.fate, item.what.split()[-1]) for name, item in unmet.items()} == {
         "/root/bin/monthly-usage": ("carried", CRONTAB),
-        "/root/ca.pem": ("carried", "/etc/one"),
+        "/root/ca.pem": ("carried", "/etc/one/auth/own.conf"),
         "reference:/srv/reports": ("dropped", "/etc/cron.d/sync"),
         "reference:/srv/dumps": ("dropped", CRONTAB),
         "reference:port:9869": ("dropped", SITE),
@@ -100,7 +100,7 @@ def test_what_resolves_only_on_the_old_front_end_is_a_failure(lab: Lab):
         "reference:/root/bin/monthly-usage": CRONTAB,
         "reference:/srv/reports": "/etc/cron.d/sync",
         "reference:/srv/dumps": CRONTAB,
-        "reference:/root/ca.pem": "/etc/one",
+        "reference:/root/ca.pem": "/etc/one/auth/own.conf",
         "reference:port:9869": SITE,
         "reference:user:billing": "/etc/systemd/system/usage.service",
         "reference:library:tariffs": "/opt/usage.py",

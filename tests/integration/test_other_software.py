@@ -161,7 +161,10 @@ def test_a_service_that_ran_on_the_former_leader_must_listen_again(lab: Lab, nam
 def test_only_the_agents_of_silent_hosts_without_vms_are_restarted(lab: Lab):
     hosts = {"empty": 0, "busy": 1, "reporting": 0, "without-drivers": 0}
     body = "<HOST><IM_MAD>kvm</IM_MAD><HOST_SHARE><RUNNING_VMS>{}</RUNNING_VMS></HOST_SHARE></HOST>"
-    rows = ", ".join(f"(1, 2, '{name}', '{body.format(vms)}')" for name, vms in hosts.items())
+    rows = ", ".join(
+        f"({oid}, 2, '{name}', '{body.format(vms)}')"
+        for oid, (name, vms) in enumerate(hosts.items())
+    )
     table = "host_pool (oid INT, state INT, name TEXT, body TEXT)"
     lab.frontends.database.create_database(lab.hosts[0])
     lab.frontends.configuration.configure(lab.hosts[0], server_id=0, election_timeout_ms=1000)
@@ -169,6 +172,7 @@ def test_only_the_agents_of_silent_hosts_without_vms_are_restarted(lab: Lab):
     sh(lab, f'mariadb opennebula -e "{statements}"')
     ssh = """#!/bin/bash
         host=${@: -2:1}
+        [[ $* != *'ruby -'* ]] || exit 1  # no host can report without a restart
         [[ $* != *pkill* ]] || echo "$host $(grep -oE '[0-9.]{7,}')" >> /tmp/restarted
         [ "$host" != without-drivers ]"""
     put(lab, "/usr/local/bin/ssh", ssh, "755")

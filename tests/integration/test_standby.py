@@ -414,7 +414,8 @@ def test_let_go_it_leads_at_once(lab, standby, old, new):
     assert facts.premigrated.stage is PremigrationStage.RELEASED
     assert facts.oned_enabled
     assert facts.known_servers == {server(new).known_as}
-    assert lab.sh(new, "systemctl is-active opennebula-hem", check=False) == "inactive"
+    # The hook manager has to get the new leader's first events.
+    assert lab.sh(new, "systemctl is-active opennebula-hem", check=False) == "active"
     assert servers_listed(lab, new) == [endpoint(new)]
     assert lab.sh(new, f"stat -c %a {VIP_SH}") == "755"
     assert (
