@@ -24,7 +24,7 @@ class Drivers(Protocol):
         """Raise RefusedError unless the spooler answers. :meth:`hold` checks that too."""
 
     def hold(self, host: SshTarget) -> None:
-        """Hold results back from ``oned`` from now on, so that it ends no further operation."""
+        """Stop passing results to ``oned``, so that it completes no further operation."""
 
     def cancel(self, host: SshTarget) -> None:
         """Undo :meth:`keep` and :meth:`hold`, unless ``oned`` is being stopped."""
