@@ -41,15 +41,10 @@ from onebaton.node.access.names import ServerNames, names_note
 from onebaton.node.access.ssh import Ssh
 from onebaton.node.config.configuration import Edited
 from onebaton.node.config.edits import read_edits
-from onebaton.node.cutover.auto_restart import SshAutoRestart
-from onebaton.node.cutover.copies import SshCopies
-from onebaton.node.cutover.databases import SshDatabases
-from onebaton.node.cutover.dumps import SshDumps
+from onebaton.node.cutover.adapters import make_cutover_ports
 from onebaton.node.cutover.isolation import NodeIsolation
 from onebaton.node.cutover.new_nodes import NewNodes
 from onebaton.node.cutover.repair import Repairer
-from onebaton.node.cutover.single import SshSingleFrontEnd
-from onebaton.node.cutover.standby import SshStandBy
 from onebaton.node.cutover.trial_copy import Migrations
 from onebaton.node.drivers.hypervisors import SshHypervisors
 from onebaton.node.frontend import SshFrontEnds
@@ -64,15 +59,11 @@ from onebaton.notes import Notes, open_notes
 from onebaton.options import Options
 from onebaton.platform.factory import make_platform
 from onebaton.ports import (
-    AutoRestart,
-    Databases,
-    Dumps,
+    CutoverPorts,
     Hypervisors,
     LockFiles,
     Platform,
     Reporter,
-    SingleFrontEnd,
-    StandBy,
     Store,
     ZoneApi,
 )
@@ -489,36 +480,12 @@ class Context(contextlib.ExitStack):
         return Repairer(self._new_nodes, execute, self.reporter.progress)
 
     @cached_property
-    def _accepted_tables(self) -> set[str]:
-        accepted, record = {*self.accepted.tables}, self.notes.cutover.load()
+    def cutover(self) -> CutoverPorts:
+        tables, record = {*self.accepted.tables}, self.notes.cutover.load()
         if record is not None and record.is_switching:
             # An interrupted cut-over resumes with the losses that were accepted for it.
-            accepted.update(AcceptedLosses.parse(record.accepted).tables)
-        return accepted
-
-    @cached_property
-    def copies(self) -> SshCopies:
-        return SshCopies(self._new_nodes, self.reporter, self._accepted_tables)
-
-    @cached_property
-    def standby(self) -> StandBy:
-        return SshStandBy(self._new_nodes, self.copies, self.session)
-
-    @cached_property
-    def single(self) -> SingleFrontEnd:
-        return SshSingleFrontEnd(self._new_nodes, self.session)
-
-    @cached_property
-    def auto_restart(self) -> AutoRestart:
-        return SshAutoRestart(self._new_nodes)
-
-    @cached_property
-    def databases(self) -> Databases:
-        return SshDatabases(self._new_nodes, self._accepted_tables)
-
-    @cached_property
-    def dumps(self) -> Dumps:
-        return SshDumps(self._new_nodes, self.reporter)
+            tables.update(AcceptedLosses.parse(record.accepted).tables)
+        return make_cutover_ports(self._new_nodes, self.reporter, self.session, tables)
 
     @cached_property
     def reversal(self) -> "Reversal":

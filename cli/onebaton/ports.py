@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
+from dataclasses import dataclass
 from typing import Protocol
 
 from onebaton.model.cutover import Batch, OnedbRun, WritesSinceCut
@@ -733,3 +734,15 @@ class Dumps(Protocol):
     def copy_dumps(self, source: SshTarget, targets: Sequence[SshTarget]) -> None: ...
 
     def remove_dumps(self, host: SshTarget) -> None: ...
+
+
+@dataclass(frozen=True, slots=True)
+class CutoverPorts:
+    """The ports that only a cut-over and its rollback use."""
+
+    copies: Copies
+    standby: StandBy
+    single: SingleFrontEnd
+    auto_restart: AutoRestart
+    databases: Databases
+    dumps: Dumps

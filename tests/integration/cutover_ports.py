@@ -1,16 +1,13 @@
 """The real adapters of a cut-over behind one object, as the simulation has them."""
 
 from collections.abc import Callable
+from dataclasses import fields
 
 import pytest
 from tests.fakes.reporter import ListReporter
 
-from onebaton.node.cutover.auto_restart import SshAutoRestart
-from onebaton.node.cutover.copies import SshCopies
-from onebaton.node.cutover.databases import SshDatabases
+from onebaton.node.cutover.adapters import make_cutover_ports
 from onebaton.node.cutover.new_nodes import NewNodes
-from onebaton.node.cutover.single import SshSingleFrontEnd
-from onebaton.node.cutover.standby import SshStandBy
 
 
 class FailingOnWarnings(ListReporter):
@@ -20,14 +17,8 @@ class FailingOnWarnings(ListReporter):
 
 class CutoverPorts:
     def __init__(self, nodes: NewNodes, *, session, accepted) -> None:
-        copies = SshCopies(nodes, FailingOnWarnings(), accepted)
-        self._adapters = (
-            copies,
-            SshStandBy(nodes, copies, session),
-            SshSingleFrontEnd(nodes, session),
-            SshAutoRestart(nodes),
-            SshDatabases(nodes, accepted),
-        )
+        ports = make_cutover_ports(nodes, FailingOnWarnings(), session, accepted)
+        self._adapters = [getattr(ports, field.name) for field in fields(ports)]
 
     def __getattr__(self, name: str) -> Callable:
         for adapter in self._adapters:

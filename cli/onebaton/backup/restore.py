@@ -176,6 +176,6 @@ def fill(
     server = Server(FIRST_ID, spec.name, endpoint, grpc_endpoint(endpoint, version))
     ctx.configure(host, FIRST_ID, (server,))
     ctx.role.resynchronise(host, server)
-    ctx.databases.list_alone(host, server=server)
+    ctx.cutover.databases.list_alone(host, server=server)
     ctx.reporter.progress("asking the hypervisors which virtual machines run")
     return find_misplaced_vms(ssh, host, name)

@@ -303,7 +303,7 @@ class CloneBuilder:
             # onedb needs some credentials, with which it checks that no oned runs.
             user, password = self.identity.user, self.identity.password
             self.ctx.frontends.secrets.set_password(self.first, user, password)
-            self.ctx.databases.upgrade(self.first, timeout_s=ONEDB_TIMEOUT_S)
+            self.ctx.cutover.databases.upgrade(self.first, timeout_s=ONEDB_TIMEOUT_S)
             self.watch.since(begin, f"onedb upgrade from {schema} to {required}")
 
     def change(self) -> Mapping[str, int]:

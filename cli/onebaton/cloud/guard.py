@@ -159,7 +159,7 @@ class CloudGuard:
             for host in nodes:
                 facts = world.node_facts.get(host.name)
                 if facts is not None and stage_of(facts) is PremigrationStage.HELD:
-                    stand_bys.enter_context(ctx.standby.suspended(host, outside=outside))
+                    stand_bys.enter_context(ctx.cutover.standby.suspended(host, outside=outside))
             self._update(world, nodes)
             baseline, findings = self.cloud.compare(ctx, world, nodes)
         self._warn(findings.warnings)

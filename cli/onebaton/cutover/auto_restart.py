@@ -21,11 +21,11 @@ def arm_auto_restart(
     servers start. A host on which this cannot be arranged gets a warning.
     """
     hosts = [*outgoing, *incoming]
-    on_all(hosts, ctx.auto_restart.cancel_auto_restart)
-    host_keys = ctx.auto_restart.open_decision(successor)
+    on_all(hosts, ctx.cutover.auto_restart.cancel_auto_restart)
+    host_keys = ctx.cutover.auto_restart.open_decision(successor)
 
     def arm(host: SshTarget) -> bool:
-        return ctx.auto_restart.arm_auto_restart(
+        return ctx.cutover.auto_restart.arm_auto_restart(
             host, successor, host_keys=host_keys, after_s=after_s, is_incoming=host in incoming
         )
 

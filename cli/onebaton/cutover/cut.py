@@ -71,7 +71,7 @@ class Cut:
             try:
                 recheck()
             except OnebatonError:
-                on_each(self.old.hosts, self.ctx.auto_restart.cancel_auto_restart)
+                on_each(self.old.hosts, self.ctx.cutover.auto_restart.cancel_auto_restart)
                 raise
             self.method.prepare_election()
             self.downtime.begin()
@@ -101,7 +101,7 @@ class Cut:
     def finish(self) -> None:
         self.downtime.wait_for_end()
         with in_background(
-            partial(on_each, self.old.hosts, self.ctx.auto_restart.cancel_auto_restart)
+            partial(on_each, self.old.hosts, self.ctx.cutover.auto_restart.cancel_auto_restart)
         ):
             self.method.complete_others()
         remove_change_log(self.ctx, self.old.servers)
@@ -117,7 +117,7 @@ class Cut:
             if isinstance(error, UnavailableError) or record.cut_index is None:
                 self._abort(error)
             raise
-        is_abandoned = self.ctx.auto_restart.is_abandoned(self.new.host)
+        is_abandoned = self.ctx.cutover.auto_restart.is_abandoned(self.new.host)
         new_leads = is_released(record, new) and self.new.is_leading()
         # If the new server answers at the virtual IP, an election of the old ones went unobserved.
         old = self.old.servers if new_leads else [self.old.leader]

@@ -87,7 +87,10 @@ class Finalize(Step):
             )
         new = [member.host for member in world.members if member.host not in old]
         reached = [host for host in (*new, *old) if host.name not in silent]
-        cleaned = (on_each(new, ctx.copies.settle), on_each(reached, ctx.dumps.remove_dumps))
+        cleaned = (
+            on_each(new, ctx.cutover.copies.settle),
+            on_each(reached, ctx.cutover.dumps.remove_dumps),
+        )
         for host, answer in (item for answers in cleaned for item in answers.items()):
             if isinstance(answer, OnebatonError):
                 ctx.reporter.warn(f"leftovers stay on {host.name}: {answer.message}")

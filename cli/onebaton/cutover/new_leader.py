@@ -41,7 +41,7 @@ class NewLeader:
         The server is asked on its own node, because a firewall may block its API for this machine,
         but not for clients.
         """
-        own = self.ctx.standby.held_status(self.host)
+        own = self.ctx.cutover.standby.held_status(self.host)
         return own is not None and own.state is RaftState.LEADER
 
     def prepare_election(self) -> None:
@@ -52,7 +52,7 @@ class NewLeader:
         """
 
         def poll() -> bool | Pending:
-            own = self.ctx.standby.held_status(self.host)
+            own = self.ctx.cutover.standby.held_status(self.host)
             if own is None:
                 raise StepFailedError(
                     f"the stand-by on {self.host.name} does not answer",
@@ -66,13 +66,13 @@ class NewLeader:
             timeout_s=HEARTBEAT_S * self.ctx.deadline_factor,
             interval_s=POLL_S,
         )
-        self.ctx.standby.pause_election(self.host, server=self.server)
+        self.ctx.cutover.standby.pause_election(self.host, server=self.server)
 
     def start(self) -> None:
         """Start the new server, and end its warm-up by an empty heartbeat."""
         with self.downtime.timed("new server started"):
             self.ctx.require_lock()
-            self.ctx.standby.start(self.host)
+            self.ctx.cutover.standby.start(self.host)
             self.ctx.frontends.service.start(self.host, timeout_s=self.ctx.timeouts.start_s)
             own = self.ctx.api.raft_status(self.server.endpoint)
             if own.state is RaftState.FOLLOWER:
@@ -110,7 +110,7 @@ class NewLeader:
     def _send_heartbeat(self, term: int) -> bool | Pending:
         """Send a heartbeat; pending if the server's term has risen meanwhile."""
         try:
-            self.ctx.standby.heartbeat(self.host, term)
+            self.ctx.cutover.standby.heartbeat(self.host, term)
         except ZoneRefusal as error:
             return Pending(error.message)
         return True
@@ -136,12 +136,12 @@ class NewLeader:
             raise
         if not never_released and self._has_written():
             # Only the new server has these writes, so it keeps serving.
-            self.ctx.standby.start(self.host)
+            self.ctx.cutover.standby.start(self.host)
             raise StepFailedError(f"{self.server.name} has accepted writes", resolution=remedy)
         # Mark the cut as abandoned: if this run dies now, the old servers start by themselves,
         # although the new server was released.
         with suppress(OnebatonError):
-            self.ctx.auto_restart.abort_cut(self.host)
+            self.ctx.cutover.auto_restart.abort_cut(self.host)
 
     def _has_written(self) -> bool:
         return has_written(self.downtime.record, self.read_facts())
@@ -166,7 +166,7 @@ def stop_and_mask_all(ctx: StepContext, hosts: Sequence[SshTarget]) -> None:
 
 def forget(ctx: StepContext, new: Sequence[SshTarget]) -> None:
     """Remove the new nodes' databases, then the cut-over's record; warn of unreachable nodes."""
-    for host, answer in on_each(new, ctx.copies.discard).items():
+    for host, answer in on_each(new, ctx.cutover.copies.discard).items():
         if isinstance(answer, OnebatonError):
             ctx.reporter.warn(f"{host.name} keeps its copy of the zone: {answer.message}")
     ctx.cutover_note.forget()

@@ -35,7 +35,7 @@ class OfflineCut(CutMethod):
                 ctx.frontends.raft.ship_log(self.old.source, self.new.host, up_to=index)
                 reached = ctx.frontends.raft.log_position(self.new.host).last_applied
                 require_reached(self.new.host, reached, index)
-            ctx.databases.list_alone(self.new.host, server=self.new.server)
+            ctx.cutover.databases.list_alone(self.new.host, server=self.new.server)
         with self.downtime.timed("database migrated"):
             left_s = self.downtime.require_time()
-            ctx.databases.upgrade(self.new.host, source=self.old.source, timeout_s=left_s)
+            ctx.cutover.databases.upgrade(self.new.host, source=self.old.source, timeout_s=left_s)

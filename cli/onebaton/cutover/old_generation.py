@@ -78,7 +78,7 @@ class OldGeneration:
         started = start_servers(ctx, old, "old")
         route_vips_back(ctx, old)
         leader = wait_until_serving(ctx, [*old], [*started], self.leader.id)
-        on_each(list(started.values()), ctx.auto_restart.cancel_auto_restart)
+        on_each(list(started.values()), ctx.cutover.auto_restart.cancel_auto_restart)
         remove_change_log(ctx, old)
         if leader in started:
             wait_one_vip_holder(ctx, old[leader])

@@ -66,10 +66,10 @@ class Prepare(Step):
             # This creates the database's user: the migrator needs it, and a seed lacks it.
             on_all(seeded, lambda host: ctx.configure(host, SOLO_ID))
             ctx.reporter.progress("copying the database, and onedb upgrade of the copy")
-            run = ctx.copies.begin(*seeded, timeout_s=ONEDB_TIMEOUT_S)
+            run = ctx.cutover.copies.begin(*seeded, timeout_s=ONEDB_TIMEOUT_S)
             ctx.reporter.detail(f"premigrated in {run.seconds:.1f} s")
         source = host_named(world, self.source)
-        on_all(hosts, partial(ctx.copies.follow, source, timeout_s=ctx.timeouts.catch_up_s))
+        on_all(hosts, partial(ctx.cutover.copies.follow, source, timeout_s=ctx.timeouts.catch_up_s))
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,7 +142,9 @@ def keeping_in_sync(ctx: StepContext, world: World) -> AbstractContextManager[No
     # previous round is.
     if not hosts or world.leader is None or world.solo is not None or world.kept_servers:
         return nullcontext()
-    return ctx.copies.keeping_in_sync(world.leader.host, hosts, timeout_s=ctx.timeouts.catch_up_s)
+    return ctx.cutover.copies.keeping_in_sync(
+        world.leader.host, hosts, timeout_s=ctx.timeouts.catch_up_s
+    )
 
 
 def catch_up_in_batches(
@@ -154,7 +156,7 @@ def catch_up_in_batches(
     """
 
     def follow_batch() -> int:
-        follow = partial(ctx.copies.follow, source, timeout_s=ctx.timeouts.catch_up_s)
+        follow = partial(ctx.cutover.copies.follow, source, timeout_s=ctx.timeouts.catch_up_s)
         batch = on_all([host, *others], follow)[host]
         ctx.reporter.progress(
             f"{plural(batch.records, 'change')} transferred to {host.name}, "
@@ -187,10 +189,10 @@ def hold(
     for _ in range(max_starts):
         catch_up_in_batches(ctx, source, host, *others)
         ctx.configure(host, server.id, (server,), preferred=True)
-        is_new = ctx.standby.hold(
+        is_new = ctx.cutover.standby.hold(
             host,
             server=server,
-            election_timeout_ms=ctx.preferred_timeout_ms,
+            election_timeout_ms=ctx.timeout_ms(preferred=True),
             outside=[*(peer.address for peer in production), *(vip.address for vip in ctx.vips)],
             timeout_s=ctx.timeouts.start_s,
         )
@@ -223,7 +225,7 @@ def wait_until_candidate(ctx: StepContext, host: SshTarget) -> None:
     """Wait until a held stand-by is a candidate, which ends its warm-up; it cannot win."""
 
     def poll() -> bool | Pending:
-        status = ctx.standby.held_status(host)
+        status = ctx.cutover.standby.held_status(host)
         if status is None:
             return Pending("it does not answer on its node")
         return True if status.state is RaftState.CANDIDATE else Pending(status.state.name.lower())
@@ -242,8 +244,10 @@ def require_replica_parity(ctx: StepContext, source: SshTarget, host: SshTarget)
         ctx,
         source,
         f"the replica on {host.name}",
-        bring=lambda index: ctx.copies.follow(source, host, up_to=index, timeout_s=timeout_s),
-        read=lambda: ctx.copies.replica_checksums(host),
+        bring=lambda index: ctx.cutover.copies.follow(
+            source, host, up_to=index, timeout_s=timeout_s
+        ),
+        read=lambda: ctx.cutover.copies.replica_checksums(host),
         resolution=(
             "No zone uses it. Run `onebaton abort`, then the same command again to re-create the "
             "new nodes."

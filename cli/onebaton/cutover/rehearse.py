@@ -167,7 +167,7 @@ class Rehearsal:
                     is_cleared = True
             elif _collide(node.spec, spec):
                 # This stops oned before it removes its fence.
-                self.ctx.copies.discard(node.host)
+                self.ctx.cutover.copies.discard(node.host)
                 self.ctx.reporter.note(f"discarded the stand-by on {name}: a rollout re-creates it")
                 is_cleared = True
         return is_cleared
@@ -460,7 +460,7 @@ class Rehearsal:
             preferred_s=self.desired.preferred_timeout_ms / 1000,
         )
         forecast += local_files
-        if self.ctx.tracks_changes:
+        if self.ctx.config.rollout.track_changes:
             note = "the estimate includes reading all rows, which rollout.track_changes avoids"
             view = replace(view, notes=(*view.notes, note))
         return replace(

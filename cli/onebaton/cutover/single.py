@@ -71,7 +71,7 @@ class KeepHypervisor(Step):
 
     def apply(self, ctx: StepContext, world: World) -> None:
         host = host_named(world, self.machine)
-        ctx.single.keep_hypervisor(host, ctx.frontends.facts(host).bound_objects)
+        ctx.cutover.single.keep_hypervisor(host, ctx.frontends.facts(host).bound_objects)
 
     def verify(self, ctx: StepContext, world: World) -> None:
         if left := ctx.frontends.facts(host_named(world, self.machine)).bound_objects:
@@ -85,7 +85,7 @@ class KeepHypervisor(Step):
 def _assign_vips(ctx: StepContext, old: SshTarget) -> None:
     # The platform comes first: once the machine has the address, a resumed run skips this step.
     routed = [ctx.platform.route_vip(v.address, old.address, is_rollback=False) for v in ctx.vips]
-    ctx.single.assign_vips(old, ctx.vips, is_routed=all(routed))
+    ctx.cutover.single.assign_vips(old, ctx.vips, is_routed=all(routed))
 
 
 def route_vips_back(ctx: StepContext, old: Mapping[Server, SshTarget]) -> None:
@@ -108,7 +108,7 @@ def prepare_solo(ctx: StepContext, old: SshTarget) -> None:
     # has to restore that.
     _assign_vips(ctx, old)
     ctx.reporter.progress("moving the hypervisors' monitoring to the virtual IP")
-    if failed := ctx.single.move_monitoring(old):
+    if failed := ctx.cutover.single.move_monitoring(old):
         raise RefusedError(
             f"the monitoring agent could not be restarted on {', '.join(failed)}",
             resolution=f"Check that oneadmin on {old.name} can log in there, or take these hosts "
@@ -124,7 +124,7 @@ def remove_change_log(ctx: StepContext, old: Mapping[Server, SshTarget]) -> None
     """
     for host in (host for server, host in old.items() if server.is_solo):
         try:
-            ctx.single.track_changes(host, is_on=False)
+            ctx.cutover.single.track_changes(host, is_on=False)
         except OnebatonError as error:
             left = "may keep the triggers of rollout.track_changes (docs/single.md)"
             ctx.reporter.warn(f"{host.name} {left}: {error.message}")

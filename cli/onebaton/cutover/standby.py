@@ -27,17 +27,19 @@ class StandbyCut(CutMethod):
         on_all(
             others, partial(ctx.frontends.service.wait_admissible, timeout_s=ctx.timeouts.start_s)
         )
-        if ctx.tracks_changes and old.leader.is_solo:
-            ctx.single.track_changes(old.source, is_on=True)
+        if ctx.config.rollout.track_changes and old.leader.is_solo:
+            ctx.cutover.single.track_changes(old.source, is_on=True)
             # The last round that reads all rows. The rounds below take what was written meanwhile.
-            follow = partial(ctx.copies.follow, old.source, timeout_s=ctx.timeouts.catch_up_s)
+            follow = partial(
+                ctx.cutover.copies.follow, old.source, timeout_s=ctx.timeouts.catch_up_s
+            )
             on_all((new.host, *others), follow)
         hold(ctx, old.source, new.host, new.server, production=[*old.servers], others=others)
 
     @contextmanager
     def with_migrators_started(self) -> Iterator[None]:
         timeout_s = self.downtime.limit_s + 2 * self.ctx.timeouts.catch_up_s
-        prime = partial(self.ctx.copies.prime, self.old.source, timeout_s=timeout_s)
+        prime = partial(self.ctx.cutover.copies.prime, self.old.source, timeout_s=timeout_s)
         self.ctx.reporter.progress("starting the migrators of the last batch")
         with ExitStack() as migrators:
             on_all((self.new.host, *self.others), lambda host: migrators.enter_context(prime(host)))
@@ -50,7 +52,7 @@ class StandbyCut(CutMethod):
         ctx, source = self.ctx, self.old.source
 
         def unfence_and_copy() -> None:
-            ctx.standby.unfence(self.new.host, server=self.new.server)
+            ctx.cutover.standby.unfence(self.new.host, server=self.new.server)
             self._copy_last_images()
 
         with (
@@ -58,7 +60,7 @@ class StandbyCut(CutMethod):
             in_background(unfence_and_copy) as unfenced,
         ):
             try:
-                batch = ctx.copies.follow(
+                batch = ctx.cutover.copies.follow(
                     source, self.new.host, up_to=index, timeout_s=self.downtime.require_time()
                 )
             except DeadlineError:
@@ -74,7 +76,7 @@ class StandbyCut(CutMethod):
                 "defaultquota`), or restart opennebula.service there when the others have joined"
             )
         with self.downtime.timed("last rows compared"):
-            differing = ctx.copies.differing_rows(source, self.new.host)
+            differing = ctx.cutover.copies.differing_rows(source, self.new.host)
         if differing:
             raise StepFailedError(
                 f"after the last records, rows on {self.new.host.name} differ from {source.name}",
@@ -85,7 +87,7 @@ class StandbyCut(CutMethod):
 
     def release(self) -> None:
         with self.downtime.timed("stand-by released"):
-            self.ctx.standby.release(self.new.host, server=self.new.server)
+            self.ctx.cutover.standby.release(self.new.host, server=self.new.server)
 
     def complete_others(self) -> None:
         """Bring the other copies to the old zone's last record, so that they can join at once.
@@ -96,14 +98,16 @@ class StandbyCut(CutMethod):
 
         def complete(host: SshTarget) -> None:
             timeout_s = ctx.timeouts.catch_up_s
-            batch = ctx.copies.follow(self.old.source, host, up_to=index, timeout_s=timeout_s)
+            batch = ctx.cutover.copies.follow(
+                self.old.source, host, up_to=index, timeout_s=timeout_s
+            )
             require_reached(host, batch.reached.last_applied, index)
             require_parity_before_start(ctx, self.new.host, host, outside=True)
-            ctx.copies.mark_complete(host)
+            ctx.cutover.copies.mark_complete(host)
 
         for host, answer in on_each(self.others, complete).items():
             if isinstance(answer, OnebatonError):
                 ctx.reporter.warn(
                     f"the copy on {host.name} is unusable and will be reseeded: {answer.message}"
                 )
-                ctx.copies.discard(host)
+                ctx.cutover.copies.discard(host)

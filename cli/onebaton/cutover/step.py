@@ -148,7 +148,9 @@ class CutOver(Step):
 
     def _choose_method(self, ctx: StepContext, world: World) -> CutMethod:
         host, record = host_named(world, self.node), record_cutover(world, self)
-        limit_s = allowed_outage_s(ctx.max_outage_s, self.method, ctx.deadline_factor)
+        limit_s = allowed_outage_s(
+            ctx.config.rollout.max_outage_s, self.method, ctx.deadline_factor
+        )
         old, downtime = OldGeneration.of(ctx, record, world), Downtime(ctx, record, limit_s)
         new = NewLeader(ctx, host, future_server(ctx, host, record.zone, world), downtime)
         others = tuple(host_named(world, name) for name in self.others)
@@ -156,7 +158,7 @@ class CutOver(Step):
         if self.method != "stand-by":
             return OfflineCut(ctx, old, new, downtime, others, files)
         outside = [*(server.address for server in old.servers), *(vip.address for vip in ctx.vips)]
-        files.unfenced = partial(ctx.standby.suspended, host, outside=outside)
+        files.unfenced = partial(ctx.cutover.standby.suspended, host, outside=outside)
         return StandbyCut(ctx, old, new, downtime, others, files)
 
 

@@ -53,7 +53,7 @@ class HeldServers:
             ctx.reporter.warn(f"the old servers start in the downtime: {names} cannot use nftables")
             return cls(old)
         # The old leader's machine may still have the decision of an earlier cut.
-        ctx.auto_restart.open_decision(old.source)
+        ctx.cutover.auto_restart.open_decision(old.source)
         serving = [*(host.address for host in new), *(vip.address for vip in ctx.vips)]
 
         def hold(host: SshTarget) -> None:
@@ -78,7 +78,7 @@ class HeldServers:
         If it cannot be held, it starts in the downtime instead. The proofs have started it before.
         """
         ctx, service = old.ctx, old.ctx.frontends.service
-        ctx.auto_restart.open_decision(old.source)
+        ctx.cutover.auto_restart.open_decision(old.source)
         ctx.reporter.progress("starting the old server as a stand-by")
         service.start_held_solo(old.source)
         try:

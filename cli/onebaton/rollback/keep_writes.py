@@ -80,7 +80,7 @@ class KeepWrites(Method):
                 limit_s = _arm(switch, is_serving=leader is not None)
                 conversion.follow(leader or source, timeout_s=ctx.timeouts.catch_up_s)
                 recheck()
-                if ctx.auto_restart.is_abandoned(switch.old.source):
+                if ctx.cutover.auto_restart.is_abandoned(switch.old.source):
                     raise _explain_late(limit_s)
                 switch.begin(self.kind, notes)
                 _transfer_last_writes(switch, conversion, files, leader, limit_s)
@@ -88,7 +88,7 @@ class KeepWrites(Method):
                 ctx.require_lock()
             self._release(switch, limit_s)
             held.wait_until_serving()
-            on_each(switch.new.hosts, ctx.auto_restart.cancel_auto_restart)
+            on_each(switch.new.hosts, ctx.cutover.auto_restart.cancel_auto_restart)
             if held.keeps_old_quotas and conversion.has_new_settings():
                 notes.append(_OLD_QUOTAS)
             yield notes
@@ -100,7 +100,7 @@ class KeepWrites(Method):
         themselves.
         """
         with switch.timed("old leader released"):
-            is_released = switch.ctx.auto_restart.decide(switch.old.source, release=True)
+            is_released = switch.ctx.cutover.auto_restart.decide(switch.old.source, release=True)
         if not is_released:
             with self._undoing_on_error(switch):
                 raise _explain_late(limit_s)
@@ -189,7 +189,7 @@ def _arm(switch: Switch, *, is_serving: bool) -> float:
     A new generation that is down already is not started again.
     """
     ctx, old = switch.ctx, switch.old
-    limit_s, outgoing = ctx.max_outage_s, []
+    limit_s, outgoing = ctx.config.rollout.max_outage_s, []
     if is_serving:
         limit_s = min(limit_s, RELEASE_S * ctx.deadline_factor)
         outgoing = [*switch.new.list_unparked().values()]

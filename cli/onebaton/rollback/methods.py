@@ -98,7 +98,11 @@ class Method:
 
     def follow_up(self, switch: Switch) -> Sequence[str]:
         """Do what is left once the old generation serves; return further notes."""
-        return losses.lost_writes(switch.sides, switch.ctx.databases) if switch.sides.new else ()
+        return (
+            losses.lost_writes(switch.sides, switch.ctx.cutover.databases)
+            if switch.sides.new
+            else ()
+        )
 
 
 @dataclass(frozen=True)
@@ -139,7 +143,7 @@ class DiscardWrites(Method):
     def follow_up(self, switch: Switch) -> Sequence[str]:
         old = switch.sides.old[0]
         return (
-            *losses.lost_writes(switch.sides, switch.ctx.databases),
+            *losses.lost_writes(switch.sides, switch.ctx.cutover.databases),
             *remove_new_rules(self.reversal, old),
             *self.reversal.find_misplaced(old),
             'to correct what differs, see "Discarding the writes" in docs/rollback.md',

@@ -71,7 +71,7 @@ class RollBack(Step):
     def _start_old(self, switch: Switch) -> RollbackProgress:
         progress = switch.record.rollback
         if progress is not None and progress.stage is not RollbackStage.STOPPING:
-            on_each(switch.new.hosts, switch.ctx.auto_restart.cancel_auto_restart)
+            on_each(switch.new.hosts, switch.ctx.cutover.auto_restart.cancel_auto_restart)
             stop_and_mask_all(switch.ctx, switch.new.hosts)
             switch.old.restore()
             return progress
@@ -115,7 +115,7 @@ def _keep_dump(switch: Switch, progress: RollbackProgress) -> RollbackProgress:
         return replace(progress, is_dumped=True)
     for source in dict.fromkeys(filter(None, (switch.new.find_complete(None), *sides.new))):
         try:
-            path = switch.ctx.dumps.keep_dump(source, sides.old, f"cut-{sides.record.id}")
+            path = switch.ctx.cutover.dumps.keep_dump(source, sides.old, f"cut-{sides.record.id}")
         except OnebatonError as error:
             problem = error.summary
             continue

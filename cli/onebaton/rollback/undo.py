@@ -35,7 +35,7 @@ def close_decision(ctx: StepContext, world: World) -> None:
         return
     leader = OldGeneration.of(ctx, record, world).source
     try:
-        is_released = ctx.auto_restart.decide(leader, release=False)
+        is_released = ctx.cutover.auto_restart.decide(leader, release=False)
     except UNREACHABLE as error:
         # Held servers elect no leader without a release.
         is_released = world.leader is not None and world.leader.server in record.zone.servers
@@ -79,7 +79,7 @@ def undo(record: CutoverRecord, old: OldGeneration, new: NewGeneration, reversal
             ctx.reporter.warn(f"the new generation does not serve: {error.message}")
         record = record.as_before_rollback()
         ctx.cutover_note.save(record)
-    on_each([*new.hosts, *old.hosts], ctx.auto_restart.cancel_auto_restart)
+    on_each([*new.hosts, *old.hosts], ctx.cutover.auto_restart.cancel_auto_restart)
     on_all(old.hosts, partial(reversal.put_back, record=record))
     ctx.cutover_note.save(replace(record, rollback=None))
 
@@ -111,7 +111,7 @@ def _dump_converted(old: OldGeneration) -> None:
     """
     ctx = old.ctx
     name = f"converted-{datetime.fromtimestamp(ctx.clock.now(), UTC):%Y%m%dT%H%M%S}"
-    results = on_each(old.hosts, lambda host: ctx.dumps.keep_dump(host, [host], name))
+    results = on_each(old.hosts, lambda host: ctx.cutover.dumps.keep_dump(host, [host], name))
     paths = [f"{host.name}:{path}" for host, path in results.items() if isinstance(path, str)]
     if len(paths) < majority(len(old.hosts)):
         raise RefusedError(
@@ -145,7 +145,7 @@ class ReturnToNew(Step):
             return
         old, new = OldGeneration.of(ctx, record, world), find_sides(world, record).new
         if record.rollback.stage is not RollbackStage.STOPPING:
-            on_all(old.hosts, ctx.auto_restart.cancel_auto_restart)
+            on_all(old.hosts, ctx.cutover.auto_restart.cancel_auto_restart)
             stop_and_mask_all(ctx, old.hosts)
             _dump_converted(old)
             progress = replace(record.rollback, stage=RollbackStage.STOPPING)

@@ -342,36 +342,21 @@ def begin_change(context: Context, command: str) -> Iterator[Change]:
 
 
 def make_step_context(context: Context) -> StepContext:
-    config = context.config
     return StepContext(
+        config=context.config,
+        accepted=context.accepted,
+        credentials=lambda: (context.config.zone.credentials.user, context.password),
         api=context.api,
         frontends=context.frontends,
         platform=context.platform,
+        cutover=context.cutover,
+        cutover_note=context.notes.cutover,
+        mover=context.mover,
+        role=context.role,
         clock=context.clock,
         reporter=context.reporter,
         observe=partial(observe, context),
-        vips=config.zone.vips,
-        port=config.zone.port,
-        credentials=lambda: (config.zone.credentials.user, context.password),
-        oned=config.oned,
-        preferred_timeout_ms=config.rollout.steered_election_timeout_ms,
-        timeouts=config.timeouts,
-        gates=config.rollout.gates,
-        copies=context.copies,
-        standby=context.standby,
-        single=context.single,
-        auto_restart=context.auto_restart,
-        databases=context.databases,
-        dumps=context.dumps,
-        mover=context.mover,
         removal_checks=context.removal_checks,
-        role=context.role,
-        cutover_note=context.notes.cutover,
-        database=config.database.name,
-        accepted=context.accepted,
-        max_outage_s=config.rollout.max_outage_s,
-        tracks_changes=config.rollout.track_changes,
-        deadline_factor=config.deadline_factor,
     )
 
 

@@ -201,7 +201,7 @@ def _choose_method(
     retry_command = context.options.command_line(command)
     if is_undecided(world, record):
         sides = find_sides(world, record)
-        lost = (*reasons, *losses.lost_writes(sides, context.databases))
+        lost = (*reasons, *losses.lost_writes(sides, context.cutover.databases))
         with context.reversal.compare(sides) as comparison:
             found = losses.compare(comparison, sides)
         losses.require_accepted(found, context.accepted, retry_command, lost)

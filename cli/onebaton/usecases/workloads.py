@@ -112,5 +112,5 @@ class LastTrials:
             return node, database
         stages = {spec.name: stage_of(world.node_facts[spec.name]) for spec in situation.targets}
         node = host_named(world, [name for name in stages if stages[name] in COMPLETE_STAGES][-1])
-        ctx.copies.follow(server, node, timeout_s=ctx.timeouts.catch_up_s)
+        ctx.cutover.copies.follow(server, node, timeout_s=ctx.timeouts.catch_up_s)
         return node, standby_names(database).replica

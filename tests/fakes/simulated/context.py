@@ -20,6 +20,7 @@ from onebaton.definition.records import Definition
 from onebaton.definition.settings import list_settings
 from onebaton.node.config.configuration import Edited
 from onebaton.notes import Notes, open_notes
+from onebaton.ports import CutoverPorts
 from onebaton.views import WorkloadsView
 
 CONFIG = """\
@@ -49,7 +50,6 @@ rollout:
   probe:
     enabled: false
 """
-CUTOVER_PORTS = ("copies", "standby", "single", "auto_restart", "databases")
 MACHINES = (
     SOLO,
     *(f"z-{slot}{number}" for slot in "ab" for number in range(1, 10)),
@@ -84,9 +84,16 @@ def context_class(cluster: SimulatedCluster, **ports: object) -> type[Context]:
         "_open_platform": lambda: cluster.platform,
         "disks": cluster.disks,
         "examiner": FakeExaminer(dict.fromkeys(MACHINES, sound())),
-        **dict.fromkeys(CUTOVER_PORTS, cluster.standby),
+        "cutover": CutoverPorts(
+            copies=cluster.standby,
+            standby=cluster.standby,
+            single=cluster.standby,
+            auto_restart=cluster.standby,
+            databases=cluster.standby,
+            dumps=cluster.reversal,
+        ),
         **dict.fromkeys(("federation_api", "federated_nodes"), cluster.other_zone),
-        **dict.fromkeys(("reversal", "dumps"), cluster.reversal),
+        "reversal": cluster.reversal,
         "hypervisors": FakeHypervisors(),
         "cloud": FakeCloud(),
         "operations": cluster.cloud,

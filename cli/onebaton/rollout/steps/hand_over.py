@@ -218,11 +218,12 @@ def prove_nothing_lost(ctx: StepContext, old: SshTarget, new: SshTarget) -> str 
     except RefusedError as error:
         details = [error.message, *error.details]
     ctx.frontends.service.note_parked(old, ctx.clock.now())
+    dump = f"mariadb-dump --single-transaction {ctx.config.database.name}"
     raise StepFailedError(
         f"{new.name} lacks writes that {old.name} had acknowledged",
         details=details,
         resolution=f"Only the database on {old.name} has these writes. Save it before you run any "
-        f"other command, as root on that machine: mariadb-dump --single-transaction {ctx.database} "
+        f"other command, as root on that machine: {dump} "
         f"> FILE. {old.name} was parked, so that no rollout destroys it. To resume, drop its "
         f"database, then `onebaton unpark {old.name}`, and run the same command again.",
     )

@@ -433,7 +433,7 @@ class ResetElectionTimeout(Step):
             # This node is settled last: as long as it is marked as pre-migrated, this step is
             # planned again.
             others = (m for m in world.members if m is not member and m.node and m.facts)
-            on_all([other.host for other in others], ctx.copies.settle)
-            ctx.copies.settle(member.host)
+            on_all([other.host for other in others], ctx.cutover.copies.settle)
+            ctx.cutover.copies.settle(member.host)
         servers = ctx.api.zone(member.server.endpoint).servers
         ctx.configure(member.host, member.server.id, servers)

@@ -116,7 +116,7 @@ def wait_leads_alone(ctx: StepContext, host: SshTarget) -> None:
         nonlocal woken_at
         own = ctx.api.raft_status(endpoint)
         now = ctx.clock.monotonic()
-        is_late = woken_at is None or now - woken_at > ctx.oned.election_timeout_ms / 1000 + 1
+        is_late = woken_at is None or now - woken_at > ctx.timeout_ms(preferred=False) / 1000 + 1
         if own.state is RaftState.FOLLOWER and is_late:
             # No other server can lead. An empty heartbeat ends its warm-up of 15 s early.
             ctx.api.heartbeat(endpoint, own.term + 1)

@@ -108,7 +108,7 @@ class Seed(Step):
         require_good_source(ctx, world, source)
         for target, facts in on_all(targets, ctx.frontends.facts).items():
             if facts.premigrated is not None:
-                ctx.copies.discard(target)
+                ctx.cutover.copies.discard(target)
             elif facts.oned_active:
                 ctx.frontends.service.stop(target, mask=False, timeout_s=ctx.timeouts.stop_s)
         ctx.reporter.progress(f"copying secrets, files and configuration from {source.name}")
@@ -117,7 +117,7 @@ class Seed(Step):
         ctx.frontends.configuration.inherit_configuration(
             source, targets, accepted=ctx.accepted.items
         )
-        ctx.dumps.copy_dumps(source, targets)
+        ctx.cutover.dumps.copy_dumps(source, targets)
         ctx.frontends.database.seed(source, targets, timeout_s=ctx.seed_s(source))
 
     def verify(self, ctx: StepContext, world: World) -> None:

@@ -14,27 +14,22 @@ from dataclasses import dataclass, field
 from typing import ClassVar, NamedTuple
 
 from onebaton.concurrency.waiting import Pending, T, wait_for
-from onebaton.config.schema import Gates, OnedConfig, Stage, Timeouts
+from onebaton.config.schema import ClusterConfig, Gates, Stage, Timeouts
 from onebaton.errors import RefusedError, UnavailableError, ZoneRefusal
 from onebaton.federation.role import Role
 from onebaton.localfiles.mover import Mover
 from onebaton.model.cutover import CutoverRecord
-from onebaton.model.losses import NO_LOSSES, AcceptedLosses
+from onebaton.model.losses import AcceptedLosses
 from onebaton.model.node import Node, NodeSpec, NodeState, SshTarget, machine_of
 from onebaton.model.secret import Secret
 from onebaton.model.world import Health, Member, World
 from onebaton.model.zone import Quorum, RaftStatus, Server, Vip, xmlrpc_endpoint
 from onebaton.ports import (
-    AutoRestart,
     Clock,
-    Copies,
-    Databases,
-    Dumps,
+    CutoverPorts,
     FrontEnds,
     Platform,
     Reporter,
-    SingleFrontEnd,
-    StandBy,
     ZoneApi,
 )
 from onebaton.rollout.seeds import seeding_s
@@ -72,51 +67,54 @@ class Timed(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class StepContext:
-    """The ports and limits that steps work with.
+    """The configuration and the ports that steps work with.
 
-    :param vips: the zone's virtual IPs; clients write through the first.
     :param credentials: returns user and password for a new zone.
-    :param preferred_timeout_ms: election timeout of the server that is to lead next.
     :param removal_checks: the platform calls them when it has cleared a node for its destruction.
-    :param database: name of the zone's database, for messages.
-    :param max_outage_s: a cut-over that takes longer is rolled back, if it still can be.
-    :param deadline_factor: multiplies fixed deadlines; ``timeouts`` include it already.
     :param require_lock: raises LockedError if another run took the lock of this one.
     :param watch: called between two polls of every wait; an exception ends the wait.
     """
 
+    config: ClusterConfig
+    accepted: AcceptedLosses
+    credentials: Callable[[], tuple[str, Secret]]
     api: ZoneApi
     frontends: FrontEnds
     platform: Platform
+    cutover: CutoverPorts
+    cutover_note: Note[CutoverRecord]
+    mover: Mover
+    role: Role
     clock: Clock
     reporter: Reporter
     observe: Callable[[], World]
-    vips: tuple[Vip, ...]
-    port: int
-    credentials: Callable[[], tuple[str, Secret]]
-    oned: OnedConfig
-    preferred_timeout_ms: int
-    timeouts: Timeouts
-    gates: Gates
-    copies: Copies
-    standby: StandBy
-    single: SingleFrontEnd
-    auto_restart: AutoRestart
-    databases: Databases
-    dumps: Dumps
-    mover: Mover
     removal_checks: list[Callable[[], None]]
-    role: Role
-    cutover_note: Note[CutoverRecord]
-    database: str = "opennebula"
-    accepted: AcceptedLosses = NO_LOSSES
-    max_outage_s: float = 900.0
-    tracks_changes: bool = False
-    deadline_factor: float = 1.0
     require_lock: Callable[[], None] = lambda: None
     watch: Callable[[], None] = lambda: None
     emit: Callable[[Applying | Preparing | Timed], None] = lambda _event: None
     guard: OperationGuard = field(default_factory=OperationGuard)
+
+    @property
+    def timeouts(self) -> Timeouts:
+        """The configured deadlines, which include the deadline factor."""
+        return self.config.timeouts
+
+    @property
+    def deadline_factor(self) -> float:
+        return self.config.deadline_factor
+
+    @property
+    def gates(self) -> Gates:
+        return self.config.rollout.gates
+
+    @property
+    def vips(self) -> tuple[Vip, ...]:
+        """The zone's virtual IPs; clients write through the first."""
+        return self.config.zone.vips
+
+    @property
+    def port(self) -> int:
+        return self.config.zone.port
 
     def endpoint(self, address: str) -> str:
         return xmlrpc_endpoint(address, self.port)
@@ -126,7 +124,10 @@ class StepContext:
         return self.endpoint(self.vips[0].address)
 
     def timeout_ms(self, *, preferred: bool) -> int:
-        return self.preferred_timeout_ms if preferred else self.oned.election_timeout_ms
+        """The election timeout of a server; ``preferred`` if that server is to lead next."""
+        if preferred:
+            return self.config.rollout.steered_election_timeout_ms
+        return self.config.oned.election_timeout_ms
 
     def seed_s(self, source: SshTarget) -> float:
         """How long a seed may take; a large database gets more than is configured."""
