@@ -14,8 +14,7 @@ from onebaton.config.load import load
 from onebaton.config.schema import BackupConfig, ClusterConfig
 from onebaton.config.types import SecretSource, secrets_in
 from onebaton.definition.platform import with_revisions
-from onebaton.definition.records import Definition, Definitions
-from onebaton.definition.unrecorded import UnrecordedNodes
+from onebaton.definition.records import Definitions
 from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.federation.api import OneFederation
 from onebaton.federation.master import Master
@@ -31,16 +30,12 @@ from onebaton.localfiles.notes import FileNotes
 from onebaton.localfiles.ports import Disks
 from onebaton.localfiles.removal import Added, RemovalGuard
 from onebaton.model.federation import Peer
-from onebaton.model.finding import Finding
 from onebaton.model.losses import AcceptedLosses
 from onebaton.model.node import Node, NodeState, SshTarget, machine_of
-from onebaton.model.references import Reference
 from onebaton.model.secret import Secret
 from onebaton.model.zone import RaftState, xmlrpc_endpoint
 from onebaton.node.access.names import ServerNames, names_note
 from onebaton.node.access.ssh import Ssh
-from onebaton.node.config.configuration import Edited
-from onebaton.node.config.edits import read_edits
 from onebaton.node.cutover.adapters import make_cutover_ports
 from onebaton.node.cutover.isolation import NodeIsolation
 from onebaton.node.cutover.new_nodes import NewNodes
@@ -49,7 +44,6 @@ from onebaton.node.cutover.trial_copy import Migrations
 from onebaton.node.drivers.hypervisors import SshHypervisors
 from onebaton.node.frontend import SshFrontEnds
 from onebaton.node.inspection.facts import Examiner
-from onebaton.node.inspection.references import find_references
 from onebaton.node.lock_files import SshLockFiles
 from onebaton.node.seeding.seed import Seeding
 from onebaton.node.seeding.seed_pipes import SeedByPipes
@@ -83,9 +77,9 @@ from onebaton.zone.services import ServiceClient
 from onebaton.zone.settle import ELECTION_TIMEOUTS, SILENCE_S, ObservationRetry
 
 if TYPE_CHECKING:
-    from onebaton.adoption.inventory import Inventory
     from onebaton.cloud.guard import Cloud
     from onebaton.hypervisors.ports import HostMachines, HostPool
+    from onebaton.inspector import Inspector
     from onebaton.node.config.overlay.in_effect import NodeOverlays
     from onebaton.operations.handover.driver_results import DriverResults, Run
     from onebaton.operations.handover.ports import Drivers
@@ -421,25 +415,11 @@ class Context(contextlib.ExitStack):
     def examiner(self) -> Examiner:
         return Examiner(self.ssh, self.config, self.clock)
 
-    def find_references(self, hosts: Sequence[SshTarget]) -> tuple[Reference, ...]:
-        config, fates = self.config, self.config.fates
-        paths = [entry for entry in (*fates.baked, *fates.carried) if entry.startswith("/")]
-        vips = [vip.address for vip in config.zone.vips]
-        return find_references(
-            self.ssh, hosts, database=config.database.name, vips=vips, paths=paths
-        )
+    @cached_property
+    def inspector(self) -> "Inspector":
+        from onebaton.inspector import Inspector
 
-    def find_edits(
-        self, new: Sequence[SshTarget], old: Sequence[SshTarget], since: float
-    ) -> tuple[Finding, ...]:
-        from onebaton.rollback.edits.search import EditSearch
-
-        return tuple(EditSearch(self.frontends.configuration).find(new, old, since))
-
-    def take_inventory(self, hosts: Sequence[SshTarget]) -> "Inventory":
-        from onebaton.adoption.inventory import take
-
-        return take(self.ssh, hosts, self.config.database.name)
+        return Inspector(self.ssh, self.config, self.reporter, self.clock)
 
     @cached_property
     def _new_nodes(self) -> NewNodes:
@@ -500,17 +480,11 @@ class Context(contextlib.ExitStack):
     def definitions(self) -> Definitions:
         return Definitions(self.store, self.config, self.read_secret)
 
-    def observe_definition(self, host: SshTarget) -> Definition:
-        return UnrecordedNodes(self.ssh, self.config, self.reporter, self.clock).observe(host)
-
     @cached_property
     def overlays(self) -> "NodeOverlays":
         from onebaton.node.config.overlay.in_effect import NodeOverlays
 
         return NodeOverlays(self.ssh, self.config, self.reporter, self.clock)
-
-    def read_edited(self, host: SshTarget) -> Edited:
-        return read_edits(self.ssh, host, [vip.address for vip in self.config.zone.vips])
 
     @cached_property
     def secret_files(self) -> "SecretFiles":
@@ -555,6 +529,10 @@ class Context(contextlib.ExitStack):
         return []
 
     def _clear_for_removal(self, nodes: Sequence[Node]) -> None:
+        """Save what only these nodes have, and raise an error unless they may be destroyed.
+
+        The platform calls this before it destroys a node, whichever command has asked for that.
+        """
         if not self.removal.gives_up_all and self.config.clone is None:
             self.driver_results.clear_for_removal(nodes)
         self.removal.clear(nodes)
@@ -584,7 +562,7 @@ class Context(contextlib.ExitStack):
     def _list_added(self, hosts: Sequence[SshTarget]) -> Added:
         from onebaton.adoption.inventory import list_edited_paths
 
-        inventory = self.take_inventory(hosts)
+        inventory = self.inspector.take_inventory(hosts)
         return list_edited_paths(inventory, self.config), inventory.unread
 
     # The operator's own systems

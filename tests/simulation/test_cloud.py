@@ -13,7 +13,6 @@ from tests.fakes.simulated.cutover import zone as zone_to_cut
 from tests.fakes.simulated.tool import Tool, assert_rolled, running_zone
 from tests.fakes.store import MemoryStore
 
-from onebaton.adoption.inventory import Inventory
 from onebaton.adoption.item import Item
 from onebaton.cloud.baseline import Baseline, baselines
 from onebaton.cloud.checks import make_failure
@@ -138,7 +137,7 @@ def test_a_replaced_node_is_introduced_to_the_hypervisors(make_zone, cloud):
 @pytest.mark.parametrize(("own", "status"), [(True, 3), (False, 4)])
 def test_an_item_without_a_fate_blocks_only_a_foreign_zone(make_zone, *, own, status):
     job = Item("/etc/cron.d/purge", "added file", "baked", servers=("z-a1", "one-1"))
-    zone = make_zone(own=own, take_inventory=lambda _hosts: Inventory((job,), {}))
+    zone = make_zone(own=own, added=[job])
     assert zone.run("plan") == status
     assert job.id in zone.out + zone.err
     assert zone.run("plan", "--accept-loss", "/etc/cron.d") == 3
@@ -174,7 +173,7 @@ def test_new_servers_are_restarted_before_old_ones_are_retired(make_zone):
 
 def test_an_item_that_is_added_in_a_pause_stops_the_hand_over(make_zone):
     items = []
-    zone = make_zone(take_inventory=lambda _hosts: Inventory((*items,), {}))
+    zone = make_zone(added=items)
     assert zone.run("rollout", "--until", "joined") == 0, zone.err
     items.append(Item("/usr/local/bin/purge", "added file", "baked", servers=tuple(OLD)))
     zone.refused("rollout", naming="/usr/local/bin/purge")

@@ -56,7 +56,7 @@ def rollback(tmp_path, capsys, cluster, cloud):
         status = main(["rollback", *words, "--yes", "--json", "-c", str(file)])
         return status, json.loads(capsys.readouterr().out or "{}")
 
-    with wired(cluster, MemoryStore(), cloud=cloud, find_edits=lambda *_: (EDIT,)):
+    with wired(cluster, MemoryStore(), cloud=cloud, edits=(EDIT,)):
         yield run
 
 

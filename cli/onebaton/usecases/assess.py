@@ -111,7 +111,7 @@ def _try_release(
     with boot_offline(podman, image.name, cluster=config.zone.name, key=key) as offline:
         node, proxies = offline.host, {offline.host.address: offline.proxy}
         context.ssh = context.enter_context(_open_ssh(config.ssh, context.server_names, proxies))
-        defaults = hardware.list_new_defaults(context.read_edited(server), image.version)
+        defaults = hardware.list_new_defaults(context.inspector.read_edited(server), image.version)
         frontends = replace(context.frontends, sources=_Sources(hardware.take(defaults)))
         frontends.wait_ready(node, timeout_s=config.timeouts.boot_s)
         context.reporter.progress(f"copying the configuration and the database of {server.name}")

@@ -99,7 +99,7 @@ def find_undecided(context: Context, desired: DesiredState, world: World) -> tup
     files = context.catalogue.configuration(desired.image) if desired.image.digest else None
     of_image = review_image(config, files, tuple(host.name for host in hosts))
     # What has left the repository is meant to go.
-    found, provided = context.take_inventory(hosts), context.definitions.list_provided()
+    found, provided = context.inspector.take_inventory(hosts), context.definitions.list_provided()
     foreign = {member.host.name for member in world.members if member.node is None}
     items = (i for i in found.items if i.id not in provided or not foreign.isdisjoint(i.servers))
     return (*review(replace(found, items=(*items,)), config), *of_image)
@@ -132,7 +132,7 @@ def _find_references(context: Context, world: World) -> tuple[Reference, ...] | 
         return ()
     context.reporter.progress("searching the configuration and the pools for the old addresses")
     try:
-        return context.find_references(hosts)
+        return context.inspector.find_references(hosts)
     except OnebatonError as error:
         return Unknown(error.message)
 

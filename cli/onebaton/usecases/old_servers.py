@@ -65,7 +65,7 @@ def find_edits(context: Context, world: World, record: CutoverRecord) -> Sequenc
     nodes = (node for node in world.nodes if node.spec.address not in record.addresses)
     new = [node.host for node in nodes if node.state is not NodeState.VANISHED]
     old = find_sides(world, record).old
-    return context.find_edits(new, old, record.served_at or record.began_at)
+    return context.inspector.find_edits(new, old, record.served_at or record.began_at)
 
 
 def find_references(context: Context, world: World, record: CutoverRecord) -> Iterator[Finding]:
@@ -75,7 +75,7 @@ def find_references(context: Context, world: World, record: CutoverRecord) -> It
         return
     context.reporter.progress("searching for the new nodes' addresses")
     try:
-        references = context.find_references(new)
+        references = context.inspector.find_references(new)
     except OnebatonError as error:
         yield _unknown("references", "uses of the new nodes' addresses are unknown", error.message)
         return

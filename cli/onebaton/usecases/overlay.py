@@ -27,7 +27,7 @@ def read_servers(context: Context, world: World) -> list[ServerFiles]:
     """The leader first. A server that cannot be read is left out, with a warning."""
     members = {member.host: member for member in world.leader_first if member.facts is not None}
     found = []
-    for host, edited in on_each([*members], context.read_edited).items():
+    for host, edited in on_each([*members], context.inspector.read_edited).items():
         if isinstance(edited, OnebatonError):
             context.reporter.warn(f"the files of {host.name} were not compared: {edited.message}")
         else:

@@ -60,7 +60,7 @@ class Revisions:
         context, wanted = self.context, self._wanted.overlay
         if not (image := read_own_image(context, member)):
             return None
-        server = ServerFiles(member.host.name, context.read_edited(member.host), image)
+        server = ServerFiles(member.host.name, context.inspector.read_edited(member.host), image)
         if not has_values(server, former, wanted):
             return None
         changed = list_changed_files(former, wanted)
@@ -73,7 +73,7 @@ class Revisions:
         found = {node: definitions.read(find_record(records, node)) for node in self._nodes}
         running = (n for n in self._nodes if found[n] is None and n.state is NodeState.RUNNING)
         hosts = [node.host for node in running if node.spec.name not in self.world.unseen]
-        seen = on_each(hosts, self.context.observe_definition)
+        seen = on_each(hosts, self.context.inspector.observe_definition)
         answers = ((node, known or seen.get(node.host)) for node, known in found.items())
         return {node: answer for node, answer in answers if isinstance(answer, Definition)}
 

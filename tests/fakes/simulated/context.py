@@ -74,8 +74,14 @@ def make_folder(folder: Path, *, size: int = 3, strategy: str = "surge", more: s
     return file
 
 
-def context_class(cluster: SimulatedCluster, **ports: object) -> type[Context]:
-    """A context whose ports lead to the cluster; ``ports`` replace or add to them."""
+def context_class(
+    cluster: SimulatedCluster, *, added=(), edits=(), **ports: object
+) -> type[Context]:
+    """A context whose ports lead to the cluster; ``ports`` replace or add to them.
+
+    :param added: the items of the machines' inventory.
+    :param edits: the findings about edits that the old servers lack.
+    """
     ports = {
         "clock": cluster.clock,
         "api": cluster.api,
@@ -98,16 +104,12 @@ def context_class(cluster: SimulatedCluster, **ports: object) -> type[Context]:
         "cloud": FakeCloud(),
         "operations": cluster.cloud,
         "drivers": cluster.drivers,
-        "take_inventory": lambda _hosts: Inventory((), {}),
-        "find_edits": lambda _new, _old, _since: (),
-        "find_references": lambda _hosts: (),
         "state_copies": SimulatedStateCopies(cluster),
         "lock_files": SimulatedLockFiles(cluster),
         "jobs": SimulatedJobs(),
         "isolation": SimpleNamespace(isolate=lambda _host, _outside: None),
         "try_workloads": lambda _server, _node, _replica, _known: WorkloadsView(),
         "secret_files": NoSecretFiles(),
-        "read_edited": lambda _host: Edited({}, {}, {}),
         **ports,
     }
 
@@ -116,8 +118,15 @@ def context_class(cluster: SimulatedCluster, **ports: object) -> type[Context]:
             super().__init__(*given)
             self.__dict__.update(ports)
 
-        def observe_definition(self, _host) -> Definition:
-            return Definition(list_settings(self.config), {})
+        @cached_property
+        def inspector(self) -> SimpleNamespace:
+            return SimpleNamespace(
+                take_inventory=lambda _hosts: Inventory((*added,), {}),
+                find_edits=lambda _new, _old, _since: edits,
+                find_references=lambda _hosts: (),
+                read_edited=lambda _host: Edited({}, {}, {}),
+                observe_definition=lambda _host: Definition(list_settings(self.config), {}),
+            )
 
         @cached_property
         def notes(self) -> Notes:

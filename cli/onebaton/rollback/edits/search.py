@@ -13,7 +13,7 @@ from onebaton.node.access.answers import parse_or_raise
 from onebaton.node.access.archives import TIMEOUT_S
 from onebaton.node.config.carried import read_paths
 from onebaton.node.config.configuration import BASIS, Files, read_edited, read_files
-from onebaton.node.config.inherit import NodeChanges
+from onebaton.node.config.edits import NodeEdits
 from onebaton.node.config.inherited import RECORD
 from onebaton.rollback.edits.compare import HOSTS, Edit, is_lacking, list_edits
 
@@ -23,7 +23,7 @@ _CONFIGURATION = ("etc/one/", "var/lib/one/remotes/")
 
 @dataclass(frozen=True, slots=True)
 class EditSearch:
-    nodes: NodeChanges
+    nodes: NodeEdits
 
     def find(
         self, new: Sequence[SshTarget], old: Sequence[SshTarget], since: float

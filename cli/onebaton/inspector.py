@@ -1,0 +1,47 @@
+"""Read-only searches of front-ends: what an operator has added to them, or changed."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from onebaton.adoption import inventory
+from onebaton.definition.records import Definition
+from onebaton.definition.unrecorded import UnrecordedNodes
+from onebaton.model.finding import Finding
+from onebaton.model.node import SshTarget
+from onebaton.model.references import Reference
+from onebaton.node.config.configuration import Edited
+from onebaton.node.config.edits import NodeEdits, read_edits
+from onebaton.node.inspection.references import find_references
+from onebaton.rollback.edits.search import EditSearch
+
+
+@dataclass(frozen=True)
+class Inspector(NodeEdits):
+    def take_inventory(self, hosts: Sequence[SshTarget]) -> inventory.Inventory:
+        return inventory.take(self.ssh, hosts, self.config.database.name)
+
+    def find_references(self, hosts: Sequence[SshTarget]) -> tuple[Reference, ...]:
+        """Find the addresses and paths that the machines' files and the database refer to."""
+        fates = self.config.fates
+        paths = [entry for entry in (*fates.baked, *fates.carried) if entry.startswith("/")]
+        return find_references(
+            self.ssh, hosts, database=self.config.database.name, vips=self._addresses, paths=paths
+        )
+
+    def read_edited(self, host: SshTarget) -> Edited:
+        """Read the configuration files that differ from their packages."""
+        return read_edits(self.ssh, host, self._addresses)
+
+    def find_edits(
+        self, new: Sequence[SshTarget], old: Sequence[SshTarget], since: float
+    ) -> tuple[Finding, ...]:
+        """Find the edits on the new nodes that the old servers lack."""
+        return tuple(EditSearch(self).find(new, old, since))
+
+    def observe_definition(self, host: SshTarget) -> Definition:
+        """Read the settings of a node that has no record of them."""
+        return UnrecordedNodes(self.ssh, self.config, self.reporter, self.clock).observe(host)
+
+    @property
+    def _addresses(self) -> list[str]:
+        return [vip.address for vip in self.config.zone.vips]
