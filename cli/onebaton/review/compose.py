@@ -1,7 +1,7 @@
 """Composes a written plan from the observation and the planned steps."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import asdict, replace
+from dataclasses import asdict, dataclass, replace
 
 from onebaton.cutover.step import CutOver
 from onebaton.health.check import Diagnosis
@@ -41,25 +41,48 @@ from onebaton.views import RehearsalView
 AFTER_ELECTION_S = 0.3
 
 
+@dataclass(frozen=True, slots=True)
+class PlanRequest:
+    """What was asked for, with which version of onebaton, and how long the plan is valid."""
+
+    onebaton: str
+    options: PlanOptions
+    settings: Mapping[str, str]
+    channel: str | None
+    created_at: float
+    expires_at: float
+
+
+@dataclass(frozen=True, slots=True)
+class Remarks:
+    """What a plan tells its reviewer besides the steps."""
+
+    findings: Sequence[Diagnosis] = ()
+    carried: tuple[str, ...] = ()
+    jobs: tuple[str, ...] = ()
+    changes: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+
+
+def describe_platform(kind: str, state: StateIdentity | None, preview: Preview) -> PlannedPlatform:
+    """Describe what the platform would do; ``preview`` is that of :func:`first_nodes`."""
+    return PlannedPlatform(
+        kind=kind,
+        state=state,
+        pending=preview.pending,
+        changes=preview.changes,
+        plan_digest=digest_of([asdict(change) for change in preview.changes]),
+    )
+
+
 def compose(
     desired: DesiredState,
     world: World,
     plan: Plan,
     *,
-    onebaton: str,
-    asked: PlanOptions,
-    settings: Mapping[str, str],
-    channel: str | None,
-    platform: str,
-    state: StateIdentity | None,
-    preview: Preview,  # of first_nodes
-    findings: Sequence[Diagnosis],
-    carried: tuple[str, ...] = (),
-    jobs: tuple[str, ...] = (),
-    changes: tuple[str, ...] = (),
-    warnings: tuple[str, ...] = (),
-    created_at: float,
-    expires_at: float,
+    request: PlanRequest,
+    platform: PlannedPlatform,
+    remarks: Remarks,
 ) -> Artefact:
     situation = Situation(desired, world)
     view = describe_roll(desired, world, plan, dated=True)
@@ -68,10 +91,10 @@ def compose(
     image = desired.image
     return Artefact(
         zone=desired.zone,
-        onebaton=onebaton,
-        created_at=created_at,
-        expires_at=expires_at,
-        asked=asked,
+        onebaton=request.onebaton,
+        created_at=request.created_at,
+        expires_at=request.expires_at,
+        asked=request.options,
         title=view.title,
         strategy=view.strategy,
         cut_way=method,
@@ -85,18 +108,12 @@ def compose(
             str(image.schema),
             image.recipe_digest,
             image.built_at,
-            channel,
+            request.channel,
         ),
-        settings=dict(settings),
+        settings=dict(request.settings),
         start=waypoint_of(world),
         steps=tuple(_steps(situation, plan)),
-        platform=PlannedPlatform(
-            kind=platform,
-            state=state,
-            pending=preview.pending,
-            changes=preview.changes,
-            plan_digest=digest_of([asdict(change) for change in preview.changes]),
-        ),
+        platform=platform,
         rehearsal=PlannedRehearsal(
             found.kept_as,
             digest_rehearsal(found),
@@ -110,13 +127,13 @@ def compose(
         gaps=tuple(_gaps(desired, plan)),
         findings=tuple(
             PlannedFinding(row.check, row.verdict, row.what, row.evidence, row.way_out)
-            for row in findings
+            for row in remarks.findings
             if row.verdict is not Verdict.OK
         ),
-        warnings=(*view.warnings, *warnings),
-        carried=carried,
-        changes=changes,
-        jobs=jobs,
+        warnings=(*view.warnings, *remarks.warnings),
+        carried=remarks.carried,
+        changes=remarks.changes,
+        jobs=remarks.jobs,
     )
 
 

@@ -19,15 +19,15 @@ from onebaton.hypervisors.step import as_transitions
 from onebaton.hypervisors.upgrade import FleetUpgrade, can_reach_hosts
 from onebaton.hypervisors.waves import Wave, plan_after
 from onebaton.model.finding import refuse_if_any
-from onebaton.model.node import Preview, StateIdentity
+from onebaton.model.node import Preview
 from onebaton.model.secret import Secret
 from onebaton.model.world import World
 from onebaton.node.config.overlay.directory import read_overlay
 from onebaton.operations.handover.limits import describe_fallback
 from onebaton.options import Options
 from onebaton.planner import PlanView, describe_roll, plan_roll
-from onebaton.review.artefact import Artefact, PlanOptions
-from onebaton.review.compose import compose, first_nodes
+from onebaton.review.artefact import Artefact, PlannedPlatform, PlanOptions
+from onebaton.review.compose import PlanRequest, Remarks, compose, describe_platform, first_nodes
 from onebaton.review.settings import settings_of
 from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.numbers import StepNumbers
@@ -213,9 +213,9 @@ def _ask_doctor(
 def compose_plan(context: Context, world: World) -> tuple[Decision, Artefact]:
     """As :func:`decide`, with the platform's preview, which is made while the zone is watched."""
 
-    def ask_platform() -> tuple[StateIdentity | None, Preview]:
+    def ask_platform() -> PlannedPlatform:
         preview = platform.preview(nodes) if nodes is not None else Preview(())
-        return platform.recorded(), preview
+        return describe_platform(platform.kind, platform.recorded(), preview)
 
     platform, options = context.platform, context.options
     decision = _plan_steps(context, Target(context), world)
@@ -223,28 +223,28 @@ def compose_plan(context: Context, world: World) -> tuple[Decision, Artefact]:
     nodes = first_nodes(world, plan)
     with in_background(ask_platform) as asking:
         examined = _ask_doctor(context, desired, world, plan)
-        state, preview = asking.result()
+        previewed = asking.result()
     situation, now = Situation(desired, world), context.clock.now()
     decision = add_hosts(context, replace(decision, examined=examined))
-    return decision, compose(
-        desired,
-        world,
-        decision.whole_plan,
-        warnings=decision.warnings,
-        changes=decision.differences.changes,
+    request = PlanRequest(
         onebaton=onebaton.__version__,
-        asked=PlanOptions(options.version, options.cut, tuple(sorted(options.accepted))),
+        options=PlanOptions(options.version, options.cut, tuple(sorted(options.accepted))),
         settings=read_settings(options),
         channel=context.config.image.channel,
-        platform=platform.kind,
-        state=state,
-        preview=preview,
-        findings=diagnose(replace(examined, situation=situation)) if examined else (),
-        carried=examined.checkup.carried if examined else (),
-        jobs=examined.checkup.jobs if examined else (),
         created_at=now,
         expires_at=now + context.config.plans.max_age_hours * HOUR_S,
     )
+    remarks = Remarks(
+        findings=diagnose(replace(examined, situation=situation)) if examined else (),
+        carried=examined.checkup.carried if examined else (),
+        jobs=examined.checkup.jobs if examined else (),
+        changes=decision.differences.changes,
+        warnings=decision.warnings,
+    )
+    artefact = compose(
+        desired, world, decision.whole_plan, request=request, platform=previewed, remarks=remarks
+    )
+    return decision, artefact
 
 
 def read_key(context: Context, text: str | None) -> Secret | None:

@@ -15,7 +15,7 @@ from onebaton.model.node import Preview, RecordedChange, StateIdentity
 from onebaton.model.world import World
 from onebaton.planner import plan_roll
 from onebaton.review.artefact import Artefact, PlanOptions
-from onebaton.review.compose import compose
+from onebaton.review.compose import PlanRequest, Remarks, compose, describe_platform
 from onebaton.rollout.desired import Strategy
 from onebaton.rollout.plan import Plan
 from onebaton.views import TableRow
@@ -62,21 +62,15 @@ def finding(number: int, verdict: Verdict = Verdict.WARNING) -> Diagnosis:
     )
 
 
-def circumstances(**changes: object) -> dict[str, object]:
-    """What a plan of 6.10.5 was decided on beside the zone."""
-    given: dict[str, object] = {
-        "onebaton": "0.1.0",
-        "asked": PlanOptions(None, None, ()),
-        "settings": SETTINGS,
-        "channel": None,
-        "platform": "podman",
-        "state": STATE,
-        "preview": Preview(("create node z-b1",), (RecordedChange("node.z-b1", ("create",), "c"),)),
-        "findings": (),
-        "created_at": 1000.0,
-        "expires_at": 4600.0,
+def circumstances(findings=(), **changes: object) -> dict[str, object]:
+    """What a plan of 6.10.5 was decided on beside the zone; ``changes`` are of its request."""
+    request = PlanRequest("0.1.0", PlanOptions(None, None, ()), SETTINGS, None, 1000.0, 4600.0)
+    preview = Preview(("create node z-b1",), (RecordedChange("node.z-b1", ("create",), "c"),))
+    return {
+        "request": replace(request, **changes),
+        "platform": describe_platform("podman", STATE, preview),
+        "remarks": Remarks(findings),
     }
-    return given | changes
 
 
 def planned(size: int = 3, strategy: Strategy = "surge", **changes: object) -> tuple[Lab, Artefact]:
