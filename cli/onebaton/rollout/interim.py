@@ -35,8 +35,12 @@ class InterimStep(ABC):
 
 
 def take_interim_steps(steps: Sequence[InterimStep], world: World, plan: Plan) -> NextAction:
-    results = (step.run(world, plan) for step in steps)
-    action = next((result for result in results if result is not NextAction.GO), NextAction.GO)
+    """Take the steps in their order, up to the first one that does not let the run go on."""
+    action = NextAction.GO
+    for step in steps:
+        action = step.run(world, plan)
+        if action is not NextAction.GO:
+            break
     if action is NextAction.STOP:
         for step in steps:
             step.finish_before_pause(world)

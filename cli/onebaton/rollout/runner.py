@@ -9,7 +9,7 @@ import itertools
 import threading
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Literal
 
 from onebaton.errors import (
@@ -46,6 +46,27 @@ class UnexaminedError(RefusedError):
 Outcome = Literal["done", "skipped", "failed", "interrupted"]
 
 
+@dataclass(slots=True)
+class _RunState:
+    """What a run remembers from one step to the next."""
+
+    #: The next plan has to be the rest of this one.
+    previous: Plan | None = None
+    taken: int = 0
+    #: The id of the step whose databases were compared last, and when.
+    compared: str = ""
+    compared_at: float = 0.0
+    #: How often each step has failed, by its id.
+    failures: Counter[str] = field(default_factory=Counter)
+    has_had_outage: bool = False
+    #: The error that caused a second outage. The run ends with it once the zone serves again.
+    fatal: OnebatonError | None = None
+
+    def repeat_first_step(self, plan: Plan) -> None:
+        self.previous = plan.with_first_step_left()
+        self.taken -= 1
+
+
 @dataclass(frozen=True, slots=True)
 class Runner:
     """Executes a plan.
@@ -69,55 +90,61 @@ class Runner:
         :raises InterruptedRunError: if the operator asked to stop.
         """
         self.events.emit(RunChanged("begun", text=self.resume_command))
-        previous: Plan | None = None
-        compared, compared_at = "", 0.0
-        taken, has_failed = 0, False
-        failure: OnebatonError | None = None
-        repeats = Counter[str]()
+        state = _RunState()
         while True:
-            world, plan = self._plan_rest(previous if failure is None else None)
-            if failure is not None and not plan.is_urgent:
-                raise failure
+            world, plan = self._plan_rest(state.previous if state.fatal is None else None)
+            if state.fatal is not None and not plan.is_urgent:
+                raise state.fatal
             if plan.steps and self.stop.is_set():
                 raise self._stop_before(plan.steps[0])
             with self._journalled("stopped between two steps; every step before is complete"):
-                age_s = self.ctx.clock.monotonic() - compared_at
-                if plan.steps and (plan.steps[0].id != compared or age_s > COMPARED_S):
-                    begin = self.ctx.clock.monotonic()
-                    plan.steps[0].compare(self.ctx, world)
-                    compared, compared_at = plan.steps[0].id, self.ctx.clock.monotonic()
-                    if compared_at - begin > FRESH_S:
-                        continue
+                if plan.steps and self._compare(plan.steps[0], world, state) > FRESH_S:
+                    continue
                 action = take_interim_steps(() if plan.is_urgent else interim, world, plan)
             if action is NextAction.OBSERVE_AGAIN:
                 continue
             if action is NextAction.STOP or not plan.steps:
                 self._announce_end(plan, is_stopped=action is NextAction.STOP)
                 return
-            step = plan.steps[0]
-            taken += 1
-            position = self._label(plan, taken)
-            self.ctx.require_lock()
-            self.events.emit(StepBegun(step, position))
-            try:
-                self._take(step, world, position)
-            except PostponedError as error:
-                self.events.warn(f"{error.message}; the step is postponed")
-                previous, taken = plan.with_first_step_left(), taken - 1
-                continue
-            except (StepFailedError, RefusedError, UnavailableError, DeadlineError) as error:
-                if step.is_urgent or not self._is_zone_down(plan):
-                    repeats[step.id] += 1
-                    if repeats[step.id] > MAX_REPEATS or not self._may_repeat(plan, error):
-                        raise
-                    self.events.warn(f"{error.message}; the step is repeated")
-                    previous, taken = plan.with_first_step_left(), taken - 1
-                    continue
+            self._take_first_step(world, plan, state)
+
+    def _compare(self, step: Step, world: World, state: _RunState) -> float:
+        """Run the step's long checks, unless their result is still valid; return their seconds."""
+        begin = self.ctx.clock.monotonic()
+        if step.id == state.compared and begin - state.compared_at <= COMPARED_S:
+            return 0.0
+        step.compare(self.ctx, world)
+        state.compared, state.compared_at = step.id, self.ctx.clock.monotonic()
+        return state.compared_at - begin
+
+    def _take_first_step(self, world: World, plan: Plan, state: _RunState) -> None:
+        """Take the step, and record in ``state`` what the next plan has to be.
+
+        A failure is raised, unless the zone has to be recovered first, or the step can be repeated.
+        """
+        step = plan.steps[0]
+        state.taken += 1
+        position = self._label(plan, state.taken)
+        self.ctx.require_lock()
+        self.events.emit(StepBegun(step, position))
+        state.previous = plan
+        try:
+            self._take(step, world, position)
+        except PostponedError as error:
+            self.events.warn(f"{error.message}; the step is postponed")
+            state.repeat_first_step(plan)
+        except (StepFailedError, RefusedError, UnavailableError, DeadlineError) as error:
+            if not step.is_urgent and self._is_zone_down(plan):
                 self.events.warn(f"{error.message}; the zone accepts no writes: recovering it")
                 # A server that fails each time must not cause one outage after another.
-                failure = error if has_failed else None
-                has_failed = True
-            previous = plan
+                state.fatal = error if state.has_had_outage else None
+                state.has_had_outage = True
+                return
+            state.failures[step.id] += 1
+            if state.failures[step.id] > MAX_REPEATS or not self._may_repeat(plan, error):
+                raise
+            self.events.warn(f"{error.message}; the step is repeated")
+            state.repeat_first_step(plan)
 
     def _label(self, plan: Plan, taken: int) -> str:
         if self.numbers is not None:

@@ -89,6 +89,11 @@ class Change:
             self._jobs.follow_leader(world, self.context.notes.rollout.load())
 
     def on(self, event: Event) -> None:
+        """Move the cron jobs to the leader's generation after each observation between steps.
+
+        This is no interim step, because those are left out when a run is stopped or refused. The
+        jobs would then stay on machines whose ``oned`` no longer runs.
+        """
         if isinstance(event, Observed) and not event.is_in_step and event.world.quorum.holds:
             self._move_jobs(event.world)
 
@@ -163,8 +168,15 @@ class Change:
         context, resume = self.context, self.resume_command
         ctx = self._make_locked_context()
         if probed != "nothing" and context.config.clone is None:
-            tools = context.operations, context.driver_results, ctx.clock, ctx.reporter
-            ctx = replace(ctx, guard=LockCheckingGuard(*tools, ctx.deadline_factor, lock=self.lock))
+            guard = LockCheckingGuard(
+                context.operations,
+                context.driver_results,
+                ctx.clock,
+                ctx.reporter,
+                ctx.deadline_factor,
+                lock=self.lock,
+            )
+            ctx = replace(ctx, guard=guard)
         probing = contextlib.nullcontext() if probed == "nothing" else context.open_probe()
         with probing as probe:
             if probe is not None:
