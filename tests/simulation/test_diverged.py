@@ -142,3 +142,20 @@ def test_without_a_comparison_it_is_neither_accepted_nor_called_diverged(monkeyp
 def test_the_doctor_goes_by_the_data(tmp_path, monkeypatch, capsys, change, status):
     zone = commands(tmp_path, change(running_zone(NEW, leader=1), FOLLOWER), monkeypatch, capsys)
     assert zone.run("doctor") == status, zone.out
+
+
+@pytest.mark.parametrize("names", [(FOLLOWER,), (LEADER,), (FOLLOWER, OTHER)], ids="+".join)
+def test_verify_fails_while_a_server_lacks_a_write(tmp_path, monkeypatch, capsys, names):
+    cluster = mark(running_zone(SAME, leader=1), *names)
+    zone = commands(tmp_path, cluster, monkeypatch, capsys)
+    assert zone.run("verify") == 0, zone.err
+    lose_write(cluster, *names)
+    assert zone.run("verify") == 1
+    assert all(f"onebaton unpark {name}" in zone.err for name in names), zone.err
+
+
+def test_nothing_is_recovered_by_a_leader_that_lacks_a_write():
+    cluster = running_zone(SAME, leader=1)
+    Tool(lose_write(cluster.copy(), FOLLOWER), SAME).recover()
+    refusal = read_refusal(Tool(lose_write(cluster, LEADER), SAME).recover)
+    assert f"the data of {LEADER} diverged" in refusal

@@ -8,7 +8,7 @@ that state (``Situation.interrupted``, ``exchanged``, ``handing_over``), so that
 """
 
 import re
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 
 from onebaton.model.facts import CORRUPTION_REMEDY, describe_bound
 from onebaton.model.federation import warn_of_repeated_deletion
@@ -353,6 +353,15 @@ def no_skipped_records(situation: Situation) -> Iterator[Finding]:
             )
 
 
+def find_diverged(members: Iterable[Member]) -> list[Finding]:
+    """Find the servers whose tables are known to differ from the zone's."""
+    return [
+        diverged_finding(member, member.comparison, _reseed_by_parking(member))
+        for member in members
+        if member.comparison is not None and member.comparison.tables
+    ]
+
+
 def diverged_finding(member: Member, comparison: Comparison, remedy: str) -> Finding:
     if member.is_leader:
         remedy = (
@@ -365,12 +374,17 @@ def diverged_finding(member: Member, comparison: Comparison, remedy: str) -> Fin
         f"record {member.passed_over} of its logdb is not applied, and these tables differ from "
         f"those of {comparison.other} at the same log index: {', '.join(comparison.tables)}",
         remedy,
+        subjects=(member.server.name,),
     )
 
 
 def _reseed_remedy(situation: Situation, member: Member) -> str:
     if situation.target_of(member) is not None and situation.old:
         return "Stop opennebula.service on it and run the same command again to reseed it."
+    return _reseed_by_parking(member)
+
+
+def _reseed_by_parking(member: Member) -> str:
     name = member.host.name
     return f"Reseed it: `onebaton park {name}`, then `onebaton unpark {name}`."
 

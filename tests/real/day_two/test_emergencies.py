@@ -30,6 +30,9 @@ pytestmark = pytest.mark.timeout(3600)
 PARTITION = """nft 'table inet partition {{
     chain input {{ type filter hook input priority -50; ip saddr {{ {others} }} drop; }}; }}'"""
 
+#: It stays in the log of a leader without a majority.
+UNACCEPTED_WRITE = "timeout 3 runuser -l oneadmin -c 'onecluster create never-accepted' || true"
+
 
 def read_steps(heading: str, **names: str) -> list[str]:
     """The commands of each step, with the lab's names in place of the examples."""
@@ -57,6 +60,7 @@ def require_healthy(repository: Repository, generation: str) -> None:
 
 
 def test_a_failed_cut(repository: Repository, administrator: Administrator):
+    work(repository.site, "stop", "undeploy")
     adopt_as_hosts(administrator, LATEST)
     administrator.onebaton("rollout", "--until", "held")
     administrator.onebaton("hypervisors", "upgrade")
@@ -74,16 +78,22 @@ def test_a_split_brain(repository: Repository):
     names = {address: estate.name_of(address) for address in estate.addresses("a")}
     spread_logs(repository.site)
     estate.sh(former, PARTITION.format(others=", ".join(names.keys() - {former})))
+    estate.sh(former, UNACCEPTED_WRITE)
     wait_until("two holders", lambda: len(estate.vip_holders()) == 2, interval_s=1)
     (leader,) = {*estate.vip_holders()} - {former}
-    look, stop, announce, start, check = read_steps(
+    look, stop, announce, park, unpark, check = read_steps(
         "A split brain", former=names[former], leader=names[leader], vip=estate.vips[0]
     )
     assert ", ".join(sorted((names[former], names[leader]))) in repository.sh(look)
-    repository.sh(stop + announce)
+    repository.sh(stop + announce + park)
     assert estate.vip_holders() == [leader]
     estate.sh(former, "nft delete table inet partition")
-    repository.sh(start + check)
+    # The former leader's own record must not take the place of this write.
+    repository.sh("onebaton exec -- onecluster create made-in-the-partition")
+    repository.sh(unpark + check)
+    clusters = estate.sh(former, "mariadb opennebula --execute 'SELECT name FROM cluster_pool'")
+    assert "made-in-the-partition" in clusters
+    assert "never-accepted" not in clusters
     require_healthy(repository, "a")
 
 
