@@ -8,6 +8,7 @@ from typing import NamedTuple, Self, TypeAlias
 
 from lxml import etree
 
+from onebaton.rollback import vnc_bitmap
 from onebaton.util.lists import grouped
 
 Element: TypeAlias = etree._Element
@@ -27,6 +28,7 @@ _NOUNS = {
     "group_quotas": "quota of group",
     "group_vlans": "group",
     "plan_pool": "cluster",
+    vnc_bitmap.TABLE: "cluster",
     "system_attributes": "setting",
 }
 _XML_COLUMNS = ("body", "short_body")
@@ -106,6 +108,9 @@ class Row:
         if column in _XML_COLUMNS:
             with suppress(ValueError):
                 return grouped(_walk_xml(self._parse(column), "" if column == "body" else column))
+        if (self.table, column) == (vnc_bitmap.TABLE, vnc_bitmap.COLUMN):
+            with suppress(ValueError):
+                return {column: [repr(vnc_bitmap.pad(self.values[column] or b""))]}
         return {column: [repr(self.values.get(column))]}
 
 

@@ -25,6 +25,7 @@ BASES = {SSH_SYSTEM: "ssh-base", SYSTEM: "qcow2-base"}
 #: The guest has no operating system, and idles in its firmware. Without a timer, that is free.
 _NO_TIMER = "<qemu:arg value='-machine'/><qemu:arg value='pit=off'/>"
 MACHINE = f"""CPU = 0.01
+GRAPHICS = [ TYPE = VNC, LISTEN = 0.0.0.0 ]
 MEMORY = 32
 FEATURES = [ VIRTIO_SCSI_QUEUES = 1 ]
 RAW = [ TYPE = kvm, VALIDATE = no, DATA = "<qemu:commandline>{_NO_TIMER}</qemu:commandline>" ]"""

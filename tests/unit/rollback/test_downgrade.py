@@ -1,6 +1,8 @@
 """Rows of a newer release are converted for an older one."""
 
+import base64
 import json
+import zlib
 
 import pytest
 from tests.fakes.rows import Rows, row
@@ -187,3 +189,28 @@ def test_a_clusters_quota_may_come_before_the_global_one():
     new = row("user_quotas", f"<VM_QUOTA>{entries}</VM_QUOTA>")
     effects, paths = TO_6_10.judge_round_trip(Pair("", convert(new), new))
     assert (len(effects), paths) == (1, [])
+
+
+def vnc_ports(digits: bytes) -> Row:
+    return Row("cluster_vnc_bitmap", {"id": b"100", "map": base64.b64encode(zlib.compress(digits))})
+
+
+def test_a_cluster_without_vnc_ports_gets_the_bitmap_that_the_old_fsck_expects():
+    expected = b"eJztwYEAAAAAgCCl/ekWqQoA" + b"A" * 82 + b"BqFo8C0Q=="
+    assert convert(vnc_ports(b"0")).values["map"] == expected
+
+
+def test_vnc_ports_are_kept_and_compared_by_their_numbers():
+    new = vnc_ports(b"101" + b"0" * 5900)
+    converted = convert(new)
+    digits = zlib.decompress(base64.b64decode(converted.values["map"]))
+    assert len(digits) == 65536
+    assert int(digits, 2) == 2**5900 + 2**5902
+    assert TO_6_10.judge_round_trip(Pair("", converted, new)) == ([], [])
+    assert TO_6_10.judge_round_trip(Pair("", converted, vnc_ports(b"1"))) == ([], ["map"])
+
+
+@pytest.mark.parametrize("digits", [b"", b"012", b"1" * 65537], ids=["empty", "other", "long"])
+def test_a_damaged_bitmap_is_not_converted(digits):
+    with pytest.raises(ValueError, match="VNC ports"):
+        convert(vnc_ports(digits))

@@ -1,5 +1,6 @@
 """Undoes ``7.2.0_to_7.4.0.rb`` (docs/opennebula.md, "Back to an older release")."""
 
+from onebaton.rollback import vnc_bitmap
 from onebaton.rollback.downgrade.history import UNKNOWN_ACTIONS, clear_actions_above
 from onebaton.rollback.downgrade.step import Downgrade, Feature, Setting, Subject
 from onebaton.rollback.rows import put, remove
@@ -12,12 +13,21 @@ def _move_template_id(subject: Subject) -> None:
             remove(network, "TEMPLATE_ID")
 
 
+def _pad_vnc_ports(subject: Subject) -> None:
+    values = subject.row.values
+    values[vnc_bitmap.COLUMN] = vnc_bitmap.pad(values[vnc_bitmap.COLUMN] or b"")
+
+
 STEP = Downgrade(
     older="7.2.0",
     newer="7.4.0",
     added=("group_vlans",),
     drivers=("tm/lvm", "datastore/lvm", "datastore/interactive"),
-    conversions=((("network_pool",), _move_template_id), (("history",), clear_actions_above(63))),
+    conversions=(
+        (("network_pool",), _move_template_id),
+        (("history",), clear_actions_above(63)),
+        ((vnc_bitmap.TABLE,), _pad_vnc_ports),
+    ),
     declared=(UNKNOWN_ACTIONS,),
     features=(
         Feature(
