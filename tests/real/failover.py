@@ -1,7 +1,13 @@
 """Elections that onebaton has no part in."""
 
+import contextlib
+from collections.abc import Iterator
+
+from tests.e2e.conftest import wait_whole
+from tests.e2e.containers import run_script
+from tests.e2e.podman_hosts import switch_off, switch_on
 from tests.e2e.running import wait_until
-from tests.real.estate import Estate
+from tests.real.estate import Estate, find_hosts
 
 TIMEOUT_S = 300.0
 
@@ -35,3 +41,17 @@ def crash_leader(estate: Estate) -> None:
     wait_for_other_leader(estate, former)
     wait_until("the former leader", lambda: estate.raft(former), timeout_s=TIMEOUT_S, interval_s=1)
     wait_for_virtual_ip(estate)
+
+
+@contextlib.contextmanager
+def switched_off(estate: Estate, address: str) -> Iterator[None]:
+    """The node's host dies. Its next start writes /etc/hosts again."""
+    host = find_hosts(estate)[estate.name_of(address)]
+    run_script(host, "cp /etc/hosts /var/tmp/hosts")
+    switch_off(host)
+    try:
+        yield
+    finally:
+        switch_on(f"onebaton-{estate.name}", host)
+        run_script(host, "cat /var/tmp/hosts > /etc/hosts")
+    wait_whole(estate, "a", timeout_s=TIMEOUT_S)

@@ -1,14 +1,9 @@
 """No result arrives twice, or for another operation, whatever dies during a hand-over."""
 
-import contextlib
 import re
 from collections import Counter
-from collections.abc import Iterator
 
 import pytest
-from tests.e2e.conftest import wait_whole
-from tests.e2e.containers import run_script
-from tests.e2e.podman_hosts import switch_off, switch_on
 from tests.e2e.running import wait_until
 from tests.real.across import reports
 from tests.real.across.adoption import move_to_nodes
@@ -16,7 +11,8 @@ from tests.real.across.checker import require_all_intact
 from tests.real.across.holding import holding
 from tests.real.administrator import Administrator
 from tests.real.cloud import TIMEOUT_S
-from tests.real.estate import Estate, find_hosts
+from tests.real.estate import Estate
+from tests.real.failover import switched_off
 from tests.real.in_use import operations
 from tests.real.in_use.gates import Gates
 from tests.real.in_use.operations import Request
@@ -100,20 +96,6 @@ def test_a_vm_that_has_moved_on_gets_no_result(site: FileSite, administrator: Ad
             gates.release("next")
     site.complete(second)
     assert reports.list_notes(outcome, first) == [reports.MOVED_ON]
-
-
-@contextlib.contextmanager
-def switched_off(estate: Estate, address: str) -> Iterator[None]:
-    """The node's host dies. Its next start writes /etc/hosts again."""
-    host = find_hosts(estate)[estate.name_of(address)]
-    run_script(host, "cp /etc/hosts /var/tmp/hosts")
-    switch_off(host)
-    try:
-        yield
-    finally:
-        switch_on(f"onebaton-{estate.name}", host)
-        run_script(host, "cat /var/tmp/hosts > /etc/hosts")
-    wait_whole(estate, "a", timeout_s=TIMEOUT_S)
 
 
 def test_the_former_leaders_machine_dies(site: FileSite, administrator: Administrator):

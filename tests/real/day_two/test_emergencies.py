@@ -11,12 +11,11 @@ import pytest
 from tests.e2e.conftest import wait_whole
 from tests.e2e.containers import run_script
 from tests.e2e.lab import ROOT
-from tests.e2e.podman_hosts import switch_off, switch_on
 from tests.e2e.running import wait_until
 from tests.real.administrator import COMMAND_TIMEOUT_S, FAILED, Administrator
 from tests.real.day_two.repository import WRITES_HZ, Repository
 from tests.real.estate import HAND_BUILT, find_hosts
-from tests.real.failover import TIMEOUT_S, wait_for_other_leader, wait_for_virtual_ip
+from tests.real.failover import TIMEOUT_S, switched_off, wait_for_other_leader, wait_for_virtual_ip
 from tests.real.in_use import operations
 from tests.real.on_files.checker import require_intact
 from tests.real.on_files.test_lost_leader import PROLOG_UNDEPLOY_FAILURE, judge_running
@@ -112,19 +111,16 @@ def test_a_missing_disk(repository: Repository):
     site, estate = repository.site, repository.zone.estate
     work(site, "undeploy")
     former, vm = estate.leader(), site.find("vm", "undeploy", -1)
-    host = find_hosts(estate)[estate.name_of(former)]
     spread_logs(site)
-    switch_off(host)
-    wait_for_other_leader(estate, former)
-    wait_for_virtual_ip(estate)
-    operations.resume(site, vm)
-    wait_until(
-        "the prolog's failure",
-        lambda: operations.state_of(site.read("vm", vm)) == PROLOG_UNDEPLOY_FAILURE,
-        timeout_s=TIMEOUT_S,
-    )
-    switch_on(f"onebaton-{estate.name}", host)
-    wait_whole(estate, "a", timeout_s=TIMEOUT_S)
+    with switched_off(estate, former):
+        wait_for_other_leader(estate, former)
+        wait_for_virtual_ip(estate)
+        operations.resume(site, vm)
+        wait_until(
+            "the prolog's failure",
+            lambda: operations.state_of(site.read("vm", vm)) == PROLOG_UNDEPLOY_FAILURE,
+            timeout_s=TIMEOUT_S,
+        )
     repository.sh("".join(read_steps("A missing disk", vm=f" {vm}")))
     site.complete(operations.Request("resume", "vm", vm, judge_running))
     require_healthy(repository, "a")
