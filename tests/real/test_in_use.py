@@ -101,7 +101,8 @@ def test_a_file_that_is_added_in_the_hold_stops_the_cut(site: Site, administrato
 
 def test_the_hosts_canary_runs_on_ceph(site: Site, administrator: Administrator):
     """The system datastore 0 is enabled too."""
-    hosts, outcome = Hosts(site.estate), administrator.onebaton("hypervisors", "upgrade")
+    hosts = Hosts(site.estate)
+    outcome = administrator.onebaton("hypervisors", "upgrade", "--verbose")
     assert (hosts.states(), hosts.packages()) == ([ON] * 2, [LATEST] * 2)
     assert "of the canary VM" in outcome.err
     assert "untested" not in outcome.err
