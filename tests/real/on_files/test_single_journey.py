@@ -32,7 +32,7 @@ def estate(packages: Packages) -> Iterator[FileEstate]:
 def test_stand_by(repository: Repository, administrator: Administrator):
     adopt_as_hosts(administrator, LATEST)
     assert 'MAC_PREFIX = "02:4e"' in repository.locate(ONED).read_text()
-    repository.append(ONED, "DEFAULT_UMASK = 137\n")
+    repository.append(ONED, "MAX_BACKUPS = 7\n")
     administrator.onebaton("rollout", "--until", "held")
     administrator.onebaton("hypervisors", "upgrade")
     administrator.estate.own_address = ""  # the clients move
@@ -65,7 +65,7 @@ def test_cut_over_again_and_finalize(site: FileSite, zone: Zone, administrator: 
 
 
 def test_the_settings_of_6_10_are_in_effect(repository: Repository, administrator: Administrator):
-    assert [*map(repository.read_setting, ("MAC_PREFIX", "DEFAULT_UMASK"))] == ["02:4e", "137"]
+    assert [*map(repository.read_setting, ("MAC_PREFIX", "MAX_BACKUPS"))] == ["02:4e", "7"]
     administrator.onebaton("drift")
 
 
