@@ -9,6 +9,7 @@ from onebaton.definition.unrecorded import UnrecordedNodes
 from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
 from onebaton.model.references import Reference
+from onebaton.node.adapter import NodeAdapter
 from onebaton.node.config.configuration import Edited
 from onebaton.node.config.edits import NodeEdits, read_edits
 from onebaton.node.inspection.references import find_references
@@ -16,7 +17,7 @@ from onebaton.rollback.edits.search import EditSearch
 
 
 @dataclass(frozen=True)
-class Inspector(NodeEdits):
+class Inspector(NodeAdapter):
     def take_inventory(self, hosts: Sequence[SshTarget]) -> inventory.Inventory:
         return inventory.take(self.ssh, hosts, self.config.database.name)
 
@@ -36,7 +37,8 @@ class Inspector(NodeEdits):
         self, new: Sequence[SshTarget], old: Sequence[SshTarget], since: float
     ) -> tuple[Finding, ...]:
         """Find the edits on the new nodes that the old servers lack."""
-        return tuple(EditSearch(self).find(new, old, since))
+        nodes = NodeEdits(self.ssh, self.config, self.reporter, self.clock)
+        return tuple(EditSearch(nodes).find(new, old, since))
 
     def observe_definition(self, host: SshTarget) -> Definition:
         """Read the settings of a node that has no record of them."""
