@@ -11,7 +11,9 @@ from tests.fakes.simulated.commands import commands
 from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
 
 from onebaton.errors import RefusedError, UnavailableError
+from onebaton.localfiles.mover import Mover
 from onebaton.model.facts import LogPosition
+from onebaton.model.world import Health
 from onebaton.rollout.observed import choose_source
 
 SAME, NEW = desired(3, of=OLD), desired(3)
@@ -159,3 +161,30 @@ def test_nothing_is_recovered_by_a_leader_that_lacks_a_write():
     Tool(lose_write(cluster.copy(), FOLLOWER), SAME).recover()
     refusal = read_refusal(Tool(lose_write(cluster, LEADER), SAME).recover)
     assert f"the data of {LEADER} diverged" in refusal
+
+
+def test_a_follower_is_reseeded_under_a_leader_that_lacks_a_write_but_nothing_is_recovered(
+    monkeypatch,
+):
+    cluster = running_zone(SAME, leader=1)
+    Tool(cluster, SAME).park(FOLLOWER)
+    lose_write(cluster, LEADER)
+    monkeypatch.setattr(Mover, "gather", lambda *_: pytest.fail("disks were moved"))
+    unpark = partial(Tool(cluster, SAME).unpark, FOLLOWER)
+    assert f"the data of {LEADER} diverged" in read_refusal(unpark)
+    assert all(
+        member.health is Health.HEALTHY for member in Tool(cluster, SAME).ctx.observe().members
+    )
+    # This run has no steps.
+    assert f"the data of {LEADER} diverged" in read_refusal(unpark)
+
+
+@pytest.mark.parametrize("compare", [never_meet, fail])
+def test_no_success_is_reported_without_a_comparison(tmp_path, monkeypatch, capsys, compare):
+    cluster = mark(running_zone(SAME, leader=1), LEADER)
+    zone = commands(tmp_path, cluster, monkeypatch, capsys)
+    assert (zone.run("verify"), zone.run("recover")) == (0, 0), zone.err
+    monkeypatch.setattr(cluster.frontends.raft, "checksums_at_equal_index", compare)
+    for command, status in (("verify", 1), ("recover", 4)):
+        assert zone.run(command) == status
+        assert "could not be compared" in zone.err

@@ -65,6 +65,11 @@ class Member:
         return position.passed_over if position is not None else None
 
     @property
+    def has_diverged(self) -> bool:
+        """Whether its tables are known to differ from another server's."""
+        return self.comparison is not None and bool(self.comparison.tables)
+
+    @property
     def is_leader(self) -> bool:
         return self.raft is not None and self.server.leads_in(self.raft.state)
 

@@ -14,8 +14,8 @@ from onebaton.rollback.methods import Method
 from onebaton.rollback.sides import new_machines
 from onebaton.rollback.step import RollBack
 from onebaton.rollback.undo import ReturnToNew
-from onebaton.rollout.gates import diverged_finding
 from onebaton.rollout.plan import Plan, Transition
+from onebaton.zone.divergence import require_sound_leader
 
 
 def plan_rollback(
@@ -60,15 +60,13 @@ def require_possible(world: World) -> CutoverRecord:
     return last_cutover
 
 
-def require_sound_leader(world: World) -> None:
-    """Refuse if the leader's database is known to differ from the other servers'.
+def refuse_diverged_leader(world: World) -> None:
+    """The writes since the cut are taken from the leader, so it must not lack any.
 
-    The writes since the cut are taken from the leader, so it must not lack any.
+    A comparison that was not possible does not refuse: a rollback is for a zone that is unwell.
     """
-    leader = world.leader
-    if leader is not None and leader.comparison is not None and leader.comparison.tables:
-        found = diverged_finding(leader, leader.comparison, "The writes are then taken from there.")
-        refuse_if_any(world.zone.name, [found], retry_command="onebaton rollback")
+    if world.leader is not None and world.leader.has_diverged:
+        require_sound_leader(world, "onebaton rollback", "The writes are then taken from there.")
 
 
 def choose_rollback(world: World) -> RollBack:

@@ -8,23 +8,25 @@ that state (``Situation.interrupted``, ``exchanged``, ``handing_over``), so that
 """
 
 import re
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterator
 
 from onebaton.model.facts import CORRUPTION_REMEDY, describe_bound
 from onebaton.model.federation import warn_of_repeated_deletion
 from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.model.image import UNKNOWN_SCHEMA
 from onebaton.model.node import Node, NodeState, machine_of
-from onebaton.model.world import Comparison, Health, Member
+from onebaton.model.world import Health, Member
 from onebaton.model.zone import version_key
 from onebaton.rollout.observed import is_machine_gone, is_stopped_and_masked, parked
 from onebaton.rollout.seeds import estimate_seed_s, find_log_window, is_seeded
 from onebaton.rollout.situation import Situation
 from onebaton.util.plural import plural
+from onebaton.zone.divergence import check_data
 
 Gate = Callable[[Situation], Iterator[Finding]]
 
 OTHER_STRATEGY = "Set rollout.strategy to surge or one-by-one for this rollout."
+STOP_TO_RESEED = "Stop opennebula.service on it and run the same command again to reseed it."
 FINALIZE_OR_UNDO = "Finalize the cut-over (`onebaton finalize`), or undo it (`onebaton rollback`)."
 
 
@@ -336,57 +338,8 @@ def no_skipped_records(situation: Situation) -> Iterator[Finding]:
         # lead again.
         if situation.new and member in situation.old and not member.is_leader:
             continue
-        if member.comparison is not None and member.comparison.tables:
-            yield diverged_finding(member, member.comparison, _reseed_remedy(situation, member))
-        elif member.health is Health.HEALTHY:  # otherwise its health is the finding
-            problem = (
-                member.comparison.problem
-                if member.comparison
-                else "the record was marked only just now"
-            )
-            yield Finding(
-                "not-compared",
-                f"the data of {member.server.name} could not be compared with the zone's",
-                f"record {member.passed_over} of its logdb is marked as unapplied, which is "
-                f"harmless only if its tables are equal; {problem}",
-                "Run the same command again when all servers have caught up (`onebaton status`).",
-            )
-
-
-def find_diverged(members: Iterable[Member]) -> list[Finding]:
-    """Find the servers whose tables are known to differ from the zone's."""
-    return [
-        diverged_finding(member, member.comparison, _reseed_by_parking(member))
-        for member in members
-        if member.comparison is not None and member.comparison.tables
-    ]
-
-
-def diverged_finding(member: Member, comparison: Comparison, remedy: str) -> Finding:
-    if member.is_leader:
-        remedy = (
-            "It is the leader, so all clients see its data. Restart opennebula.service on it, "
-            f"and wait until another server leads (`onebaton status`). {remedy}"
-        )
-    return Finding(
-        "diverged",
-        f"the data of {member.server.name} diverged from the zone's",
-        f"record {member.passed_over} of its logdb is not applied, and these tables differ from "
-        f"those of {comparison.other} at the same log index: {', '.join(comparison.tables)}",
-        remedy,
-        subjects=(member.server.name,),
-    )
-
-
-def _reseed_remedy(situation: Situation, member: Member) -> str:
-    if situation.target_of(member) is not None and situation.old:
-        return "Stop opennebula.service on it and run the same command again to reseed it."
-    return _reseed_by_parking(member)
-
-
-def _reseed_by_parking(member: Member) -> str:
-    name = member.host.name
-    return f"Reseed it: `onebaton park {name}`, then `onebaton unpark {name}`."
+        is_reseeded_by_run = situation.target_of(member) is not None and bool(situation.old)
+        yield from check_data(member, STOP_TO_RESEED if is_reseeded_by_run else "")
 
 
 def same_term(situation: Situation) -> Iterator[Finding]:

@@ -206,9 +206,9 @@ class Change:
         """
         context = self.context
         try:
-            if (world := observe_once(context)).leader and not world.cutting:
+            if (world := observe(context)).leader and not world.cutting:
                 self._move_jobs(world)
-                world = observe_once(context) if context.driver_results.finish(world) else world
+                world = observe(context) if context.driver_results.finish(world) else world
                 self.recovery.run(runner.ctx, world, is_stopped=runner.stop.is_set)
         except OnebatonError as error:
             context.reporter.warn(f"operations may be left: {error.message}")

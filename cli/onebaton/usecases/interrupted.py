@@ -14,6 +14,7 @@ from onebaton.rollout.steps.step import StepContext
 from onebaton.util.lists import name_some
 from onebaton.util.plural import plural
 from onebaton.views import StepRow
+from onebaton.zone.divergence import require_sound_leader
 
 STEP_ID, DELIVERY_ID = "operations:recover", "operations:deliver"
 FILES_ID = "operations:files"
@@ -50,6 +51,7 @@ class RecoveryRun:
         tenure = leader.server.name, leader.raft.term, *spools
         if world.cutting or tenure in self._done:
             return False
+        require_sound_leader(world, context.options.command_line("recover"))
         # The files come first: an operation that is repeated may need them.
         self._gather_files(ctx, world)
         started_at, begin = ctx.clock.now(), ctx.clock.monotonic()

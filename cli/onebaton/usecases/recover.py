@@ -5,14 +5,13 @@ from collections.abc import Sequence
 from onebaton.context import Context
 from onebaton.localfiles.choices import Choices
 from onebaton.localfiles.surveying import Machines
-from onebaton.model.finding import refuse_if_any
 from onebaton.operations.model import Origin
-from onebaton.rollout.gates import find_diverged
 from onebaton.rollout.steps.step import leader_of
 from onebaton.usecases.change import begin_change, require_no_clone
 from onebaton.usecases.observation import observe
 from onebaton.util.plural import plural
 from onebaton.views import ReportView
+from onebaton.zone.divergence import require_sound_leader
 
 
 def recover_operations(
@@ -33,10 +32,8 @@ def recover_operations(
         origins.append(Origin.OLD)
     with begin_change(context, "recover") as change:
         world = observe(context)
-        leader = leader_of(world)
-        # The leader's database decides which disks are current, and which operations are repeated.
-        refuse_if_any(world.zone.name, find_diverged([leader]), retry_command=change.resume_command)
-        machines = Machines.of(world, leader.host)
+        require_sound_leader(world, change.resume_command)
+        machines = Machines.of(world, leader_of(world).host)
         choices = Choices(context.mover, machines, lambda question: context.confirm(question, ""))
         for name in use:
             choices.use(name)

@@ -26,8 +26,8 @@ from onebaton.rollback.plan import (
     choose_rollback,
     plan_return,
     plan_rollback,
+    refuse_diverged_leader,
     require_possible,
-    require_sound_leader,
 )
 from onebaton.rollback.sides import find_sides, may_have_served, old_machines
 from onebaton.rollback.undo import ReturnToNew, close_decision, has_open_decision, is_to_be_undone
@@ -93,7 +93,7 @@ def roll_back(
     _require_reversible(context, world, record)
     method = _choose_method(context, world, record, command, discard=discard)
     if method.kind is RollbackMethod.KEEP:
-        require_sound_leader(world)
+        refuse_diverged_leader(world)
     if reviewed is not None and method.kind is RollbackMethod.DISCARD:
         raise RefusedError(
             "the reviewed rollback keeps all writes, but this one would discard them",

@@ -14,7 +14,7 @@ from onebaton.model.facts import Unknown
 from onebaton.model.finding import BlockedError, Finding, Verdict
 from onebaton.model.world import World
 from onebaton.rollback import refusals
-from onebaton.rollback.plan import choose_rollback, require_possible, require_sound_leader
+from onebaton.rollback.plan import choose_rollback, refuse_diverged_leader, require_possible
 from onebaton.rollback.sides import find_sides, may_have_served, old_machines
 from onebaton.usecases import old_servers
 from onebaton.usecases.forecast import read_rollback_durations
@@ -63,7 +63,7 @@ def check_rollback(context: Context) -> tuple[RollbackView, Status]:
         resume = context.options.command_line("rollback")
         raise RefusedError("a rollback is in progress", resolution=f"To resume it: {resume}")
     context.role.require_reversible(record, find_sides(world, record).old)
-    require_sound_leader(world)
+    refuse_diverged_leader(world)
     obstacles = find_obstacles(context, world, record, is_thorough=True)
     cloud = old_servers.check_cloud(context, world, record)
     if any(one.id == "missing-driver" for one in obstacles):

@@ -5,11 +5,11 @@ from dataclasses import replace
 from onebaton.cloud.checks import CloudError
 from onebaton.context import Context
 from onebaton.errors import RefusedError
-from onebaton.rollout.gates import find_diverged
 from onebaton.rollout.recorder import RunRecorder
 from onebaton.usecases.change import guard_cloud, name_run, update_prometheus
 from onebaton.usecases.observation import observe, read_alert
 from onebaton.views import ReportView
+from onebaton.zone.divergence import check_data
 
 
 def verify_cloud(context: Context) -> tuple[ReportView, CloudError | None]:
@@ -24,8 +24,8 @@ def verify_cloud(context: Context) -> tuple[ReportView, CloudError | None]:
     alert = read_alert(context, world)
     guard.warnings += update_prometheus(context, world)
     try:
-        if diverged := find_diverged(world.members):
-            raise CloudError(diverged, f"Then: {guard.retry_command}.")
+        if found := [finding for member in world.members for finding in check_data(member)]:
+            raise CloudError(found, f"Then: {guard.retry_command}.")
         guard.verify(world, recorder, strict=True)
     except CloudError as error:
         recorder.ending = "failed"

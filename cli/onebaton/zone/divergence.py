@@ -5,11 +5,12 @@ a record twice (docs/opennebula.md, "Joining"). So its tables are compared with 
 once for each mark and run. If they are equal, the observation does not show the mark.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 
 from onebaton.errors import OnebatonError
 from onebaton.model.facts import differing_tables
+from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.model.node import SshTarget
 from onebaton.model.world import Comparison, Health, Member, World
 from onebaton.ports import FrontEndRaft
@@ -77,3 +78,50 @@ class DivergenceCheck:
         if result is not None and result.is_equal and facts and facts.database:
             facts = replace(facts, database=replace(facts.database, passed_over=None))
         return member if result is None else replace(member, facts=facts, comparison=result)
+
+
+def check_data(member: Member, remedy: str = "") -> Iterator[Finding]:
+    """Yield a finding if the server lacks a write, or if that cannot be ruled out.
+
+    :param remedy: for a server that lacks a write; by default, to reseed it.
+    """
+    record, comparison, name = member.passed_over, member.comparison, member.server.name
+    if comparison is not None and comparison.tables:
+        yield Finding(
+            "diverged",
+            f"the data of {name} diverged from the zone's",
+            f"record {record} of its logdb is not applied, and these tables differ from those of "
+            f"{comparison.other} at the same log index: {', '.join(comparison.tables)}",
+            _describe_repair(member, remedy),
+            subjects=(name,),
+        )
+    elif record is not None and member.health is Health.HEALTHY:  # else its health is the finding
+        problem = comparison.problem if comparison else "the record was marked only just now"
+        yield Finding(
+            "not-compared",
+            f"the data of {name} could not be compared with the zone's",
+            f"record {record} of its logdb is marked as unapplied, which is harmless only if its "
+            f"tables are equal; {problem}",
+            "Run the same command again when all servers have caught up (`onebaton status`).",
+        )
+
+
+def _describe_repair(member: Member, remedy: str) -> str:
+    name = member.host.name
+    remedy = remedy or f"Reseed it: `onebaton park {name}`, then `onebaton unpark {name}`."
+    if not member.is_leader:
+        return remedy
+    return (
+        "It is the leader, so all clients see its data. Restart opennebula.service on it, and wait "
+        f"until another server leads (`onebaton status`). {remedy}"
+    )
+
+
+def require_sound_leader(world: World, retry_command: str, remedy: str = "") -> None:
+    """Refuse unless the leader has every write.
+
+    Its database decides which disks are current, and which operations are completed or repeated.
+    """
+    if world.leader is not None:
+        found = [*check_data(world.leader, remedy)]
+        refuse_if_any(world.zone.name, found, retry_command=retry_command)

@@ -27,6 +27,7 @@ from onebaton.ports import Clock, Reporter
 from onebaton.state.store import Note
 from onebaton.util.lists import name_some
 from onebaton.views import OperationRow
+from onebaton.zone.divergence import require_sound_leader
 
 #: How long a command waits for the kept drivers.
 WAIT_S = 600.0
@@ -110,6 +111,7 @@ class DriverResults:
             if (spool := self._read(kept, world)) is None:
                 continue
             try:
+                require_sound_leader(world, run.resume_command)
                 self._pass_on(kept, spool, leader)
                 self._undelivered.pop(kept.id, None)
             except OnebatonError as error:
