@@ -80,6 +80,8 @@ install_python() {
 }
 
 write_lock() {
+    # Debian 12's Python is the oldest that has to install these versions.
+    PYTHON=/usr/bin/python3
     VENV=$(mktemp -d)
     trap 'rm -rf "$VENV"' EXIT
     create_venv
