@@ -44,5 +44,5 @@ copy_by_rsync() {
 if "copy_by_$tool" < "$paths"; then exit 0; fi
 ask <<< true ||
   refuse images-no-login "oneadmin on {host} cannot log in to $peer" \
-    "Add oneadmin's public key to its own ~/.ssh/authorized_keys on all front-ends."
+    "Check that the front-ends reach each other, and that ~oneadmin/.ssh/authorized_keys has oneadmin's own public key on all of them."
 exit 1

@@ -25,6 +25,9 @@ from tests.real.packages import LATEST
 
 pytestmark = pytest.mark.timeout(3600)
 
+#: The only disks of these VMs are on the leader, until the split brain is over.
+STOPPED = ("stop", "undeploy")
+
 #: The node loses the other servers, but not its clients or onebaton.
 PARTITION = """nft 'table inet partition {{
     chain input {{ type filter hook input priority -50; ip saddr {{ {others} }} drop; }}; }}'"""
@@ -59,7 +62,7 @@ def require_healthy(repository: Repository, generation: str) -> None:
 
 
 def test_a_failed_cut(repository: Repository, administrator: Administrator):
-    work(repository.site, "stop", "undeploy")
+    work(repository.site, *STOPPED)
     adopt_as_hosts(administrator, LATEST)
     administrator.onebaton("rollout", "--until", "held")
     administrator.onebaton("hypervisors", "upgrade")
@@ -73,9 +76,10 @@ def test_a_failed_cut(repository: Repository, administrator: Administrator):
 
 
 def test_a_split_brain(repository: Repository):
-    estate, former = repository.zone.estate, repository.zone.estate.leader()
+    site, estate = repository.site, repository.zone.estate
+    former = estate.leader()
     names = {address: estate.name_of(address) for address in estate.addresses("a")}
-    spread_logs(repository.site)
+    spread_logs(site)
     estate.sh(former, PARTITION.format(others=", ".join(names.keys() - {former})))
     estate.sh(former, UNACCEPTED_WRITE)
     wait_until("two holders", lambda: len(estate.vip_holders()) == 2, interval_s=1)
@@ -84,7 +88,9 @@ def test_a_split_brain(repository: Repository):
         "A split brain", former=names[former], leader=names[leader], vip=estate.vips[0]
     )
     assert ", ".join(sorted((names[former], names[leader]))) in repository.sh(look)
-    repository.sh(stop + announce + park)
+    repository.sh(stop + announce)
+    # The disks of the stopped VMs cannot cross the partition.
+    assert "may have the only copy" in repository.sh(f"exec 2>&1\n{park}", status=FAILED)
     assert estate.vip_holders() == [leader]
     estate.sh(former, "nft delete table inet partition")
     # The former leader's own record must not take the place of this write.
@@ -94,6 +100,9 @@ def test_a_split_brain(repository: Repository):
     assert "made-in-the-partition" in clusters
     assert "never-accepted" not in clusters
     require_healthy(repository, "a")
+    for name in STOPPED:
+        site.complete(operations.resume(site, site.find("vm", name, -1)))
+    require_intact(site)
 
 
 def test_a_dead_leader(repository: Repository):
