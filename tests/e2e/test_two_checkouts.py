@@ -53,7 +53,9 @@ def test_the_second_rollout_is_locked_out_until_the_first_is_dead(zone: Lab, tmp
             winner, loser, first, second = two, one, other, zone
         outcome = loser.finish()
         assert outcome.status == Status.LOCKED, outcome.err
-        for line in (r"\] seed ", "old servers stopped and masked", r"\] join "):
+        # The end of the stop: during it, a pause lets the followers elect a leader, which undoes
+        # the cut.
+        for line in (r"\] seed ", "old servers stopped and masked: ", r"\] join "):
             winner.wait_for_line(line)
             require_locked_out(second, winner)
         winner.signal(signal.SIGKILL)
