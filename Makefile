@@ -188,7 +188,7 @@ bench: setup ## Run the benchmarks
 
 docs: needs-docs ## Update docs/settings.md, and build the documentation site in .cache/site; fails on a broken link
 	@$(BIN)/python docs/settings.py > docs/settings.md
-	@NO_MKDOCS_2_WARNING=1 $(BIN)/mkdocs build --strict --quiet
+	@NO_MKDOCS_2_WARNING=1 $(BIN)/mkdocs build --strict
 	@echo "built: .cache/site/index.html"
 
 DIST ?= dist

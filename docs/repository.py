@@ -20,7 +20,13 @@ def on_files(files: Files, config: MkDocsConfig) -> None:
 
 
 def on_page_markdown(markdown: str, **_: object) -> str:
-    """Replace links to examples/, which is not part of the site, by their paths."""
+    """Correct the links that leave docs/.
+
+    The root's pages are beside the others in the site. examples/ is not part of it, so links to it
+    are replaced by their paths.
+    """
+    for name in PAGES:
+        markdown = markdown.replace(f"](../{name}", f"]({name}")
     return EXAMPLE_LINK.sub(_as_path, markdown)
 
 
