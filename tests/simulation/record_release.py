@@ -5,8 +5,10 @@ In a checkout of the release::
     RELEASE=$(git rev-parse --short HEAD) pytest tests/simulation/record_release.py
 """
 
+import contextlib
 import json
 import os
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -36,8 +38,10 @@ def release() -> Path:
 
 
 @pytest.fixture
-def zone(tmp_path: Path, monkeypatch, capsys) -> Commands:
-    return commands(tmp_path, running_zone(desired(3), leader=1), monkeypatch, capsys)
+def zone(tmp_path: Path, monkeypatch, capsys) -> Iterator[Commands]:
+    """Its paths are relative, because a plan's digest covers the commands that the plan advises."""
+    with contextlib.chdir(tmp_path):
+        yield commands(Path(), running_zone(desired(3), leader=1), monkeypatch, capsys)
 
 
 def keep(zone: Commands, file: Path) -> None:
@@ -47,7 +51,7 @@ def keep(zone: Commands, file: Path) -> None:
         k: v for k, v in state.items() if k != "lock.json" and not k.endswith((".html", ".md"))
     }
     text = json.dumps({"plan": zone.plan.read_text(), "state": state}, indent=1)
-    file.write_text(text.replace(str(zone.folder), "FOLDER") + "\n")
+    file.write_text(text.replace(str(zone.folder.absolute()), "FOLDER") + "\n")
 
 
 def test_interface(release: Path):
