@@ -34,7 +34,7 @@ PasswordFile = Annotated[Path, Option(help="File whose first line is the user's 
 User = Annotated[str, Option(help="OpenNebula's administrator.")]
 SshUser = Annotated[str, Option(help="User on the machines.")]
 SshPort = Annotated[int, Option(help="Port of sshd there.")]
-SshKey = Annotated[Path, Option(help="Private key; the public key is beside it (.pub).")]
+SshKey = Annotated[Path, Option(help="Private key for ssh.")]
 DEFAULT_KEY = Path("~/.ssh/id_ed25519")
 
 

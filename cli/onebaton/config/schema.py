@@ -23,6 +23,7 @@ from onebaton.config.kvm import KvmConfig
 from onebaton.config.overlay import OverlayConfig
 from onebaton.config.podman import PodmanConfig
 from onebaton.config.repository import RepositoryConfig
+from onebaton.config.ssh_key import read_public_key
 from onebaton.config.types import (
     Address,
     BucketPlace,
@@ -54,8 +55,8 @@ from onebaton.config.types import (
     ZoneSize,
     absolute,
     files_are_here,
-    require_file,
 )
+from onebaton.errors import ConfigError
 from onebaton.model.zone import Vip
 
 S = TypeVar("S", bound=Section)
@@ -248,7 +249,7 @@ class SshConfig(Section):
     port: Port = 22
     """Port of sshd on the nodes."""
     key: ExistingFile
-    """Private key, with the public key (.pub) beside it."""
+    """Private key. Its public key is read from the .pub file beside it, or else derived."""
     connect_timeout_s: Seconds = 5.0
     """Timeout of one connection attempt, in seconds."""
 
@@ -256,8 +257,15 @@ class SshConfig(Section):
     @classmethod
     def _has_public_key(cls, value: Path, info: ValidationInfo) -> Path:
         if files_are_here(info):
-            require_file(value.with_name(f"{value.name}.pub"))
+            try:
+                read_public_key(value)
+            except ConfigError as error:
+                raise ValueError(f"{error.message}. {error.resolution}") from None
         return value
+
+    @property
+    def public_key(self) -> str:
+        return read_public_key(self.key)
 
 
 class DatabaseConfig(Section):

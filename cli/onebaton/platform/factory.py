@@ -120,11 +120,10 @@ def _choose_backend(
 
 
 def _common_arguments(config: ClusterConfig, reporter: Reporter, clock: Clock) -> dict[str, Any]:
-    key = config.ssh.key
     return {
         "cluster": config.zone.name,
         "state": config.local_directory,
-        "authorized_key": key.with_name(f"{key.name}.pub").read_text().strip(),
+        "authorized_key": config.ssh.public_key,
         "program": config.terraform,
         "reporter": reporter,
         "clock": clock,

@@ -12,9 +12,10 @@ from onebaton.cloud.survey import parse_software
 from onebaton.config.distributions import CURRENT_RELEASE, choose_for_release
 from onebaton.config.gitignore import ignore_private_files
 from onebaton.config.release_urls import is_series
+from onebaton.config.ssh_key import read_public_key
 from onebaton.config.types import Version, find_problem
 from onebaton.context import Context
-from onebaton.errors import UsageError
+from onebaton.errors import ConfigError, UsageError
 from onebaton.health.hypervisor_checks import find_unsupported
 from onebaton.node.config.overlay.fetch import advise_review
 from onebaton.options import DEFAULT_CONFIG
@@ -67,6 +68,12 @@ def check_access(access: Access) -> Access:
     for option, path in (("--password-file", access.password_file), ("--ssh-key", key)):
         if not path.is_file():
             raise UsageError(f"{option}: there is no file {path}", resolution="Name another one.")
+    try:
+        read_public_key(key)
+    except ConfigError as error:
+        raise UsageError(
+            f"--ssh-key: {error.message}", details=error.details, resolution=error.resolution
+        ) from None
     return replace(access, endpoint=endpoint_of(access.endpoint), ssh_key=key)
 
 

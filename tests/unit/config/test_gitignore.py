@@ -41,7 +41,7 @@ def test_even_an_adoption_that_fails_leaves_no_secret_to_add(monkeypatch, direct
         raise UnavailableError("no connection")
 
     monkeypatch.setattr("onebaton.usecases.adopt.adopt_zone", fail)
-    create(password, "key", f"{directory}/.onebaton/known_hosts")
+    create(password, "key", "key.pub", f"{directory}/.onebaton/known_hosts")
     options = ("--password-file", password, "--ssh-key", "key", "--out", f"{directory}/c.yaml")
     assert main(["adopt", "127.0.0.1", *options]) == UnavailableError.status
-    assert {Path(name).name for name in list_addable()} == {".gitignore"}
+    assert {Path(name).name for name in list_addable()} == {".gitignore", "key.pub"}

@@ -412,7 +412,14 @@ CASES = {
         ["28: rollout.strategy: must be 'surge', 'one-by-one' or 'swap'"],
     ),
     "no ssh key": ("key: id", "key: gone", ["24: ssh.key: there is no file gone"]),
-    "no public half": ("key: id", "key: more.sh", ["24: ssh.key: there is no file more.sh.pub"]),
+    "no private key": (
+        "key: id",
+        "key: more.sh",
+        [
+            "24: ssh.key: the public key of more.sh cannot be read or derived. Name a private ssh "
+            "key, or write its public key with: ssh-keygen -y -f more.sh > more.sh.pub"
+        ],
+    ),
     "no script": ("more.sh", "gone.sh", ["15: image.scripts[0]: there is no file gone.sh"]),
     "no repository key": (
         "url: packages",
