@@ -1,6 +1,6 @@
 """Waits for a condition, with a deadline and progress messages."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import TypeVar
 
@@ -15,7 +15,14 @@ T = TypeVar("T", bound=int | Server | Member | dict[str, str] | None)
 
 @dataclass(frozen=True, slots=True)
 class Pending:
+    """What a poll saw instead of its result.
+
+    :param reason: one line, which the progress shows too.
+    :param details: further lines for the error after a timeout, such as a log (never a secret).
+    """
+
     reason: str
+    details: Sequence[str] = ()
 
 
 def wait_for(
@@ -36,7 +43,7 @@ def wait_for(
         if waited >= timeout_s:
             raise error(
                 f"timed out after {timeout_s:g} s waiting for {what}",
-                details=[f"last seen: {result.reason}"],
+                details=[f"last seen: {result.reason}", *result.details],
                 resolution=resolution,
             )
         reporter.progress(f"waiting for {what}: {result.reason}", waited)

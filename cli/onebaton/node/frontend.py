@@ -22,6 +22,8 @@ from onebaton.node.inspection.facts import facts_script, parse_facts
 from onebaton.node.raft.adapter import NodeRaft
 from onebaton.node.seeding.adapter import NodeSeeding
 from onebaton.node.seeding.seed import Seeding
+from onebaton.node.service.boot import explain_boot
+from onebaton.node.service.oned_log import hide_secrets
 from onebaton.node.service.service import OnedService
 from onebaton.ports import FrontEnds
 
@@ -87,21 +89,19 @@ class SshFrontEnds(NodeAdapter, FrontEnds):
         return query_each(hosts, self.facts)
 
     def wait_ready(self, host: SshTarget, *, timeout_s: float) -> None:
-        booted = "timeout 5 systemctl is-system-running --wait || true"
-        script = f"{shell.script('node/database/sql.sh')}{booted}\nsql -e 'DO 1'"
-        poll = partial(self._poll_boot, host, script)
+        poll = partial(self._poll_boot, host, shell.script("node/service/look_boot.sh"))
         wait_for(f"{host.name} to be ready", poll, self.clock, self.reporter, timeout_s=timeout_s)
 
     def _poll_boot(self, host: SshTarget, script: str) -> Pending | None:
         try:
             done = self.ssh.run(host, script, what="waiting for the boot", check=False)
         except (UnavailableError, DeadlineError) as error:
-            return Pending("; ".join([error.message, *error.details[-1:]]))
-        state = done.stdout.strip()
-        if state not in ("running", "degraded"):
-            is_booting = state in ("", "initializing", "starting")
-            return Pending("still booting" if is_booting else f"systemd reports {state}")
-        return None if done.status == 0 else Pending("MariaDB does not answer")
+            return Pending("; ".join([error.message, *error.details[-1:]]), error.details[:-1])
+        booting = explain_boot(done.status, f"{done.stdout}\n{done.stderr}")
+        if booting or done.status == 0:
+            return booting
+        lines = [hide_secrets(line) for line in done.stderr.splitlines() if line.strip()]
+        return Pending("MariaDB does not answer", lines)
 
     def read_files(self, host: SshTarget, others: Sequence[SshTarget] = ()) -> FrontEndFiles:
         """Read what a backup needs besides the database; carried files of ``others`` come first."""

@@ -25,6 +25,7 @@ from onebaton.errors import (
 from onebaton.model.hosts import Placement
 from onebaton.model.image import Image, short_name
 from onebaton.model.node import Node, NodeSpec, NodeState, Preview, RecordedChange, StateIdentity
+from onebaton.node.service.boot import BOOT_QUERY, explain_boot
 from onebaton.platform.terraform import Resource, S3Backend, SavedPlan, Terraform
 from onebaton.ports import Clock, Reporter, TrialNode
 from onebaton.templates import part
@@ -555,7 +556,7 @@ class TerraformPlatform(ABC):
         trial: TrialNode,
         image: str,
         *,
-        query: str = "systemctl is-system-running",
+        query: str = BOOT_QUERY,
         timeout_s: float,
         interval_s: float = 3.0,
         resolution: str,
@@ -564,10 +565,9 @@ class TerraformPlatform(ABC):
 
         def poll() -> Pending | None:
             try:
-                state = trial.run(query, timeout_s=QUERY_TIMEOUT_S)[1].strip()
+                return explain_boot(*trial.run(query, timeout_s=QUERY_TIMEOUT_S))
             except (UnavailableError, DeadlineError) as error:
-                return Pending(error.message)
-            return None if state in ("running", "degraded") else Pending(f"systemd state: {state}")
+                return Pending(error.message, error.details)
 
         wait_for(
             f"the image {image} to boot",

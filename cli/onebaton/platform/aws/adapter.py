@@ -27,6 +27,7 @@ from onebaton.errors import (
 )
 from onebaton.model.image import Image
 from onebaton.model.node import Node, NodeSpec, NodeState, SshTarget
+from onebaton.node.service.boot import BOOT_QUERY
 from onebaton.platform.aws.address import ZoneAddress
 from onebaton.platform.aws.changes import NO_GROUP, NO_IMAGE, PROPAGATION_S, Ec2Changes
 from onebaton.platform.aws.images import (
@@ -336,7 +337,7 @@ class AwsPlatform(TerraformPlatform):
                 image.name,
                 # The instance shuts itself down in case onebaton is killed.
                 query=f"systemd-run --quiet --on-active={LIFETIME_S} --unit=onebaton-trial-end "
-                "poweroff 2>/dev/null; systemctl is-system-running",
+                f"poweroff 2>/dev/null; {BOOT_QUERY}",
                 timeout_s=self.settings.timeouts.trial_s,
                 resolution="Check that platform.access.operators includes this machine's address "
                 "and that the subnet is reachable, then bake again.",
@@ -416,6 +417,8 @@ class AwsPlatform(TerraformPlatform):
             found = self._ec2.call("describe the trial", lambda ec2: find_instances(ec2, filters))
             state = found[-1]["State"]["Name"] if found else "pending"
             reason = f"instance {machine} is {state}"
+            if found and (why := found[-1].get("StateReason", {}).get("Message")):
+                reason += f" ({why})"
             if state in _ENDING:
                 raise DeadlineError(
                     f"the image {image} did not start", details=[reason], resolution=resolution
