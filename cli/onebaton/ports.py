@@ -603,10 +603,11 @@ class StandBy(Protocol):
     def suspended(self, host: SshTarget, *, outside: Sequence[str]) -> AbstractContextManager[None]:
         """During the block the held ``oned`` is suspended, and its node has no fence."""
 
-    def held_status(self, host: SshTarget) -> RaftStatus | None:
+    def held_status(self, host: SshTarget, *, must_answer: bool = False) -> RaftStatus | None:
         """Raft's status of the held ``oned``, asked on its node; ``None`` if it does not answer.
 
-        :raises UnavailableError: if the node itself is not reached.
+        :raises UnavailableError: if the node itself is not reached; with ``must_answer``, also
+            instead of ``None``.
         """
 
     def heartbeat(self, host: SshTarget, term: int) -> None:

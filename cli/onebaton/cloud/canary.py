@@ -8,7 +8,7 @@ from typing import ClassVar
 from xml.etree import ElementTree
 
 from onebaton.concurrency.waiting import Pending
-from onebaton.errors import DeadlineError, OnebatonError, StepFailedError
+from onebaton.errors import DeadlineError, OnebatonError, StepFailedError, UnavailableError
 from onebaton.rollout.steps.step import StepContext
 from onebaton.zone.api import OneZone, lcm_state_name, vm_state_name
 
@@ -91,7 +91,11 @@ class Canary:
 
         def poll() -> bool | Pending:
             nonlocal last
-            info = self._read("vm.info", vm)
+            try:
+                info = self._read("vm.info", vm)
+            except UnavailableError as silence:
+                last = silence.summary
+                raise
             state = int(info.findtext("STATE", "")), int(info.findtext("LCM_STATE", ""))
             if error := info.findtext("USER_TEMPLATE/ERROR"):
                 raise StepFailedError(f"{action} of VM {vm}: {' '.join(error.split())[:300]}")

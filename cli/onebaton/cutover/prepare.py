@@ -225,7 +225,7 @@ def wait_until_candidate(ctx: StepContext, host: SshTarget) -> None:
     """Wait until a held stand-by is a candidate, which ends its warm-up; it cannot win."""
 
     def poll() -> bool | Pending:
-        status = ctx.cutover.standby.held_status(host)
+        status = ctx.cutover.standby.held_status(host, must_answer=True)
         if status is None:
             return Pending("it does not answer on its node")
         return True if status.state is RaftState.CANDIDATE else Pending(status.state.name.lower())

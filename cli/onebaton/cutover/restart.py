@@ -37,7 +37,7 @@ def start_servers(
         list(servers.values()),
         lambda host: ctx.frontends.service.start(host, timeout_s=ctx.timeouts.start_s),
     )
-    problems = {h: a.message for h, a in answers.items() if isinstance(a, OnebatonError)}
+    problems = {h: a.summary for h, a in answers.items() if isinstance(a, OnebatonError)}
     started = {server: host for server, host in servers.items() if host not in problems}
     if len(started) < majority(len(servers)):
         raise StepFailedError(
@@ -77,7 +77,7 @@ def _end_warm_up(ctx: StepContext, started: Sequence[Server], leader_id: int) ->
     Returns that server, which becomes a candidate one election timeout later (docs/opennebula.md,
     "Elections").
     """
-    statuses = _raft_statuses(ctx, started)
+    statuses, _ = _raft_statuses(ctx, started)
     if not statuses or any(server.leads_in(own.state) for server, own in statuses.items()):
         return None
     newest = max(
@@ -112,7 +112,7 @@ def _hold_back_rivals(
 def _find_leader(
     ctx: StepContext, servers: Sequence[Server], favourite: _Favourite | None
 ) -> Server | Pending:
-    seen = _raft_statuses(ctx, servers)
+    seen, errors = _raft_statuses(ctx, servers)
     leaders = [server for server, status in seen.items() if server.leads_in(status.state)]
     if len(leaders) == 1:
         return leaders[0]
@@ -122,12 +122,17 @@ def _find_leader(
         f"{server.name} {seen[server].state.name.lower() if server in seen else 'does not answer'}"
         for server in servers
     )
-    return Pending(", ".join(states))
+    return Pending(", ".join(states), errors)
 
 
-def _raft_statuses(ctx: StepContext, servers: Sequence[Server]) -> dict[Server, RaftStatus]:
-    statuses = {}
+def _raft_statuses(
+    ctx: StepContext, servers: Sequence[Server]
+) -> tuple[dict[Server, RaftStatus], list[str]]:
+    """The statuses of the servers that answer, and the errors of the others."""
+    statuses, errors = {}, []
     for server in servers:
-        with suppress(UnavailableError):
+        try:
             statuses[server] = ctx.api.raft_status(server.endpoint)
-    return statuses
+        except UnavailableError as error:
+            errors.append(error.summary)
+    return statuses, errors

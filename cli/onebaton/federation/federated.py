@@ -191,7 +191,7 @@ class Federated(Role, ABC):
                 if self.zones.count_after(self.master, index) is None:
                     raise RefusedError(findings.lacks(index), resolution=findings.REBUILD)
             except NO_SERVICE as error:
-                return Pending(error.message)
+                return Pending(error.message, error.details)
             return index >= target or Pending(f"it has record {index}, the master {target}")
 
         wait_for(

@@ -14,7 +14,13 @@ from typing import Protocol
 from onebaton.concurrency.parallel import map_limited
 from onebaton.concurrency.waiting import Pending
 from onebaton.config.inventory import VerifyConfig
-from onebaton.errors import DeadlineError, InterruptedRunError, OnebatonError, StepFailedError
+from onebaton.errors import (
+    DeadlineError,
+    InterruptedRunError,
+    OnebatonError,
+    StepFailedError,
+    UnavailableError,
+)
 from onebaton.health.evidence import abridge
 from onebaton.hypervisors.drain import Capacity, Move
 from onebaton.hypervisors.model import Inspection, Machine, Vm, vm_id_of
@@ -392,7 +398,11 @@ class Maintenance:
 
         def poll() -> bool | Pending:
             nonlocal left
-            left = find(self._select(lambda work: work.host.id in left)) if left else {}
+            try:
+                left = find(self._select(lambda work: work.host.id in left)) if left else {}
+            except UnavailableError as error:
+                left = dict.fromkeys(left, error.summary)
+                raise
             reasons = (f"{self.active[number].host.name}: {why}" for number, why in left.items())
             return Pending(next(reasons)) if left else True
 

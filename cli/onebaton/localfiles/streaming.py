@@ -11,7 +11,7 @@ from onebaton.errors import DeadlineError
 from onebaton.model.node import SshTarget
 from onebaton.node.access.script_errors import explain_failure
 from onebaton.node.adapter import NodeAdapter
-from onebaton.process import ProgramError
+from onebaton.process import Pipe, ProgramError
 
 #: tar may make no progress for this long, which includes the wait for an earlier copy.
 STALL_S = 300.0
@@ -64,7 +64,7 @@ class Streaming(NodeAdapter):
         with self.ssh.pipe(caller, script, stdin=True, timeout_s=timeout_s) as pipe:
             with suppress(BrokenPipeError), pipe.stdin:
                 pipe.stdin.write(join_paths(stream.paths))
-            while output := _read(pipe.stdout.fileno(), stall_s, what):
+            while output := _read(pipe, stall_s, what):
                 for size in _PROGRESS.findall(output)[-1:]:
                     done = describe_progress(int(size.replace(",", "")) >> 10, stream.size_kib)
                     self.reporter.progress(f"{what}: {done}")
@@ -74,10 +74,12 @@ class Streaming(NodeAdapter):
                 raise explain_failure(error.completed, caller, what) from None
 
 
-def _read(descriptor: int, stall_s: float, what: str) -> str:
+def _read(pipe: Pipe, stall_s: float, what: str) -> str:
+    descriptor = pipe.stdout.fileno()
     if not select.select([descriptor], [], [], stall_s)[0]:
         raise DeadlineError(
             f"{what} made no progress for {stall_s:g} s",
+            details=pipe.locate("".join(pipe.errors))[0].splitlines()[-3:],
             resolution="Check the storage of both machines and the network between them, then "
             "run the same command again.",
         )

@@ -54,8 +54,15 @@ class SecretFiles(NodeAdapter):
         self.ssh.run(host, script, stdin=stdin, timeout_s=INSTALL_TIMEOUT_S, what=what)
 
         def poll() -> Pending | None:
-            renewed = {one.port for one in self.list_served(host) if one.serial not in replaced}
-            late = [f"{one.unit} on port {one.port}" for one in outdated if one.port not in renewed]
+            served = self.list_served(host)
+            renewed = {one.port for one in served if one.serial not in replaced}
+            answering = {one.port for one in served}
+            late = [
+                f"{one.unit} on port {one.port} serves "
+                f"{'the old' if one.port in answering else 'no'} certificate"
+                for one in outdated
+                if one.port not in renewed
+            ]
             return Pending(", ".join(late)) if late else None
 
         wait_for(

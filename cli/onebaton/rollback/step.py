@@ -15,7 +15,7 @@ from onebaton.cutover.old_generation import OldGeneration, name_servers
 from onebaton.errors import OnebatonError, RefusedError
 from onebaton.localfiles.surveying import Machines
 from onebaton.model.cutover import CutoverState, RollbackMethod, RollbackProgress, RollbackStage
-from onebaton.model.world import World
+from onebaton.model.world import Member, World
 from onebaton.model.zone import Server
 from onebaton.rollback.methods import Method, Switch
 from onebaton.rollback.new_generation import NewGeneration, find_reachable
@@ -87,11 +87,12 @@ class RollBack(Step):
         return progress
 
     def verify(self, ctx: StepContext, world: World) -> str | None:
-        leader = ctx.wait_for(
-            "the old generation to lead",
-            lambda: ctx.observe().leader or Pending("no server leads"),
-            timeout_s=ctx.timeouts.election_s,
-        )
+        def poll() -> Member | Pending:
+            seen = ctx.observe()
+            problems = [f"{m.server.name}: {m.problem}" for m in seen.members if m.problem]
+            return seen.leader or Pending("no server leads", problems)
+
+        leader = ctx.wait_for("the old generation to lead", poll, timeout_s=ctx.timeouts.election_s)
         wait_one_vip_holder(ctx, leader.host)
         return self.method.result
 

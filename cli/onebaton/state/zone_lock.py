@@ -73,6 +73,8 @@ class ZoneLock:
     #: What this run has written, or tried to write, on each machine.
     _written: dict[SshTarget, str] = field(default_factory=dict, init=False)
     _ended: list[str] = field(default_factory=list, init=False)
+    #: Why the last claim failed, for each machine that could not be read or written.
+    _errors: dict[SshTarget, OnebatonError] = field(default_factory=dict, init=False)
     _is_taken: bool = field(default=False, init=False)
     _lost: LockedError | None = field(default=None, init=False)
     _trusted_until: float = field(default=0.0, init=False)
@@ -125,6 +127,7 @@ class ZoneLock:
             if self.clock.monotonic() >= until:
                 raise UnavailableError(
                     "no machine of the zone confirms this run's lock; nothing more was done",
+                    details=[error.summary for error in self._errors.values()],
                     resolution="Restore ssh access to them, then run the same command again.",
                 )
             self.clock.sleep(RETRY_S)
@@ -142,7 +145,7 @@ class ZoneLock:
     def _claim(self, hosts: Sequence[SshTarget]) -> bool:
         """Write this run's name on the machines that lack it; returns whether any has it now."""
         with self._asking:
-            found = _read_all(self.files, hosts)
+            found, self._errors = _read_all(self.files, hosts)
             self._require_no_rival(found)
             # In one order: of two runs that start together, the first machine admits one.
             for host in sorted(found, key=lambda host: host.address):
@@ -152,6 +155,7 @@ class ZoneLock:
                         found[host] = self.files.replace(host, found[host], content)
                     except OnebatonError as error:
                         self.reporter.warn(f"{host.name} was not locked: {error.summary}")
+                        self._errors[host] = error
                         del found[host]
                     self._require_no_rival(found)
             if found:
@@ -203,13 +207,17 @@ def list_answering(world: World) -> list[SshTarget]:
 
 def read_owners(files: LockFiles, hosts: Sequence[SshTarget]) -> list[Owner]:
     """Read which runs the machines name, except those that have released or lost the lock."""
-    records = [LockRecord.parse(host, text) for host, text in _read_all(files, hosts).items()]
+    found, _ = _read_all(files, hosts)
+    records = [LockRecord.parse(host, text) for host, text in found.items()]
     ended = {token for record in records for token in record.ended}
     return [record.owner for record in records if record.owner and record.owner.token not in ended]
 
 
-def _read_all(files: LockFiles, hosts: Sequence[SshTarget]) -> dict[SshTarget, str]:
-    """Read the file of each machine that answers; of several names for an address, the last."""
+def _read_all(
+    files: LockFiles, hosts: Sequence[SshTarget]
+) -> tuple[dict[SshTarget, str], dict[SshTarget, OnebatonError]]:
+    """Each machine's file, or its error; of several names for an address, only the last."""
     distinct = {host.address: host for host in hosts}
     answers = on_each([*distinct.values()], files.read)
-    return {host: answer for host, answer in answers.items() if isinstance(answer, str)}
+    found = {host: answer for host, answer in answers.items() if isinstance(answer, str)}
+    return found, {host: a for host, a in answers.items() if isinstance(a, OnebatonError)}

@@ -263,8 +263,10 @@ class FakeStandBy:
         if was_active:
             self._cluster.ended(host, cut_off=True)
 
-    def held_status(self, host: SshTarget) -> RaftStatus | None:
+    def held_status(self, host: SshTarget, *, must_answer: bool = False) -> RaftStatus | None:
         oned = self._find_answering(host)
+        if oned is None and must_answer:
+            raise UnavailableError(f"oned on {host.name} does not answer")
         return None if oned is None else oned.status
 
     def heartbeat(self, host: SshTarget, term: int) -> None:

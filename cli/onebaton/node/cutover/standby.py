@@ -101,11 +101,14 @@ class SshStandBy:
             resume = "systemctl kill --signal CONT opennebula.service 2>/dev/null || true"
             nodes.run(host, resume, "resuming the stand-by")
 
-    def held_status(self, host: SshTarget) -> RaftStatus | None:
-        with suppress(NoAnswerError):
+    def held_status(self, host: SshTarget, *, must_answer: bool = False) -> RaftStatus | None:
+        try:
             api = api_on_node(self.nodes, host, self.session())
             return api.raft_status(xmlrpc_endpoint(host.name, self.nodes.port))
-        return None
+        except NoAnswerError:
+            if must_answer:
+                raise
+            return None
 
     def heartbeat(self, host: SshTarget, term: int) -> None:
         api = api_on_node(self.nodes, host, self.session())

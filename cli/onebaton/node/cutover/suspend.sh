@@ -10,9 +10,9 @@ is_suspended() {
   done
 }
 for _ in $(seq $((100 * ${DEADLINE_FACTOR:-1}))); do
-  systemctl kill --signal STOP "$unit" 2>/dev/null || true
+  said=$(systemctl kill --signal STOP "$unit" 2>&1) || true
   if is_suspended; then lower_fence; exit; fi
   sleep 0.1
 done
 fail not-suspended "the stand-by on {host} could not be suspended for its checks" \
-  "Run the same command again." "it keeps its fence"
+  "Run the same command again." "it keeps its fence" "${said:-a process of oned has not stopped after SIGSTOP}"

@@ -10,8 +10,12 @@ files=$(mktemp -d)
 trap 'rm -r "$files"' EXIT
 tar -x -m -f - -C "$files"
 give_up() {
+  local log
+  # Older lines are those of other leader changes.
+  mapfile -t log < <(journalctl --quiet --output=cat --lines=5 --since="-$((SECONDS + 1))s" \
+    --unit='onebaton-drivers-*' --unit=onebaton-relay.service | cut -c 1-200)
   cancel_spooler || true
-  fail drivers-not-kept "$1 on {host} did not start" "Read \`journalctl -u 'onebaton-*'\` there."
+  fail drivers-not-kept "$1 on {host} did not start" "Read \`journalctl -u 'onebaton-*'\` there." "${log[@]}"
 }
 wait_until() {
   local deadline=$((SECONDS + 20 * ${DEADLINE_FACTOR:-1}))

@@ -95,7 +95,10 @@ class AwsImages:
         def poll(ec2: EC2Client) -> ImageTypeDef | Pending:
             found = _image(ec2, ami) or {}
             state = found.get("State", "not listed")
-            return found if state == "available" else Pending(f"it is {state}")
+            why = found.get("StateReason", {}).get("Message")
+            return (
+                found if state == "available" else Pending(f"it is {state}", [why] if why else ())
+            )
 
         return self.changes.call(f"show {ami}", poll)
 

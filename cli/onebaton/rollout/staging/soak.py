@@ -46,7 +46,7 @@ class SoakZone(StageStep):
             try:
                 world = self.ctx.observe()
             except UnavailableError as error:
-                raise self._unhealthy(soak, error.message) from error
+                raise self._unhealthy(soak, error.summary) from error
             self.ctx.guard.deliver(world)
         self._require_healthy(soak, world)
         text = f"the zone stayed healthy for the {lasts_s:g} s soak after the stage {stage}"

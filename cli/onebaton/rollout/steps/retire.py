@@ -274,10 +274,14 @@ def _wait_held_by_others(ctx: StepContext, leader: Server, leaving: Server) -> N
 
     def poll() -> bool | Pending:
         term = require_leads(ctx, leader).term
-        holding = [peer.name for peer in others if _holds(ctx, peer, term, index)]
+        reasons = [(peer.name, _why_not_held(ctx, peer, term, index)) for peer in others]
+        holding = [name for name, why in reasons if not why]
         if len(holding) >= needed:
             return True
-        return Pending(f"{', '.join(holding) or 'none'} hold record {index}, and {needed} must")
+        return Pending(
+            f"{', '.join(holding) or 'none'} hold record {index}, and {needed} must",
+            [f"{name}: {why}" for name, why in reasons if why],
+        )
 
     ctx.wait_for(
         f"{needed} of the other servers to hold record {index}",
@@ -287,10 +291,14 @@ def _wait_held_by_others(ctx: StepContext, leader: Server, leaving: Server) -> N
     )
 
 
-def _holds(ctx: StepContext, server: Server, term: int, index: int) -> bool:
+def _why_not_held(ctx: StepContext, server: Server, term: int, index: int) -> str:
+    """Empty if the server serves in this term, and has the record."""
     try:
         own = ctx.api.raft_status(server.endpoint)
-    except OnebatonError:
-        return False
+    except OnebatonError as error:
+        return error.summary
     serves = own.state in (RaftState.FOLLOWER, RaftState.LEADER)
-    return serves and own.term == term and own.log_index >= index
+    if serves and own.term == term and own.log_index >= index:
+        return ""
+    state = own.state.name.lower()
+    return f"{state} at record {own.log_index} in term {own.term}, the leader's is {term}"

@@ -170,7 +170,7 @@ class StepContext:
             try:
                 result = poll()
             except retried as error:
-                result = Pending(error.message)
+                result = Pending(error.message, error.details)
             if isinstance(result, Pending):
                 self.watch()
             return result

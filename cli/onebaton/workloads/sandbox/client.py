@@ -117,6 +117,7 @@ class Client(Cloud):
             if not select.select([output], [], [], max(0, until - time.monotonic()))[0]:
                 raise DeadlineError(
                     f"the {self._place.name} release did not answer within {timeout_s:g} s",
+                    details=self._last_errors(),
                     resolution="If the node is only slow, raise timeout_factor.",
                 )
             if not (part := os.read(output, 1 << 16)):
@@ -124,9 +125,12 @@ class Client(Cloud):
             answer += part
         return answer[:-1].decode("utf-8", "replace")
 
+    def _last_errors(self) -> list[str]:
+        return self._pipe.locate("".join(self._pipe.errors))[0].splitlines()[-3:]
+
     def _explain_end(self) -> StepFailedError:
         return StepFailedError(
             f"the connection to the sandbox of the {self._place.name} release has ended",
-            details=self._pipe.locate("".join(self._pipe.errors))[0].splitlines()[-3:],
+            details=self._last_errors(),
             resolution="Run the same command again.",
         )

@@ -45,5 +45,9 @@ while systemctl is-active --quiet "$service" && ((SECONDS - began < 60 * ${DEADL
   fi
   sleep 0.3
 done
+# Its log is not shown, because it may quote secrets of the file.
+seen=$(systemctl show -p ActiveState -p Result -p ExecMainStatus "$service" | xargs) || true
+[[ $seen != *ActiveState=active* ]] || seen+=", and nothing listens on port ${port:-(none in the file)}"
 refuse service-invalid "$service does not start on {host} with the changes of $file" \
-  "Read its log: onebaton exec --root --node {host} -- journalctl -u $service. Correct the file in configuration.directory, or revert the change. Then run the same command again."
+  "Read its log: onebaton exec --root --node {host} -- journalctl -u $service. Correct the file in configuration.directory, or revert the change. Then run the same command again." \
+  "last seen: $seen"
