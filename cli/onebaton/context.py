@@ -140,8 +140,10 @@ class Context(contextlib.ExitStack):
         return AcceptedLosses.parse(self.options.accepted, reviewed)
 
     def read_secret(self, source: SecretSource, key: str, whole: bool = False) -> Secret:
+        config = self.config
+        user = config.zone.credentials.user if key == "zone.credentials.password" else None
         return resolve(
-            source, key=key, reporter=self.reporter, aws=self.config.secrets, whole=whole
+            source, key=key, reporter=self.reporter, aws=config.secrets, whole=whole, user=user
         )
 
     @cached_property

@@ -80,7 +80,8 @@ class Credentials(Section):
     user: UserName = "oneadmin"
     """OpenNebula user that onebaton logs in as."""
     password: SecretSource
-    """Source of this user's password."""
+    """Source of this user's password, or of a copy of one_auth (USER:PASSWORD). If the password
+    itself begins with the user's name and a colon, use the second form."""
 
 
 class FederationConfig(Section):

@@ -44,16 +44,25 @@ def resolve(
     source: SecretSource,
     *,
     key: str,
-    reporter: Reporter,
+    reporter: Reporter | None,
     aws: SecretsConfig | None = None,
     whole: bool = False,
+    user: str | None = None,
 ) -> Secret:
     """Read the first line of a secret's source, or all lines if ``whole``.
 
     :param key: the setting's name for messages, e.g. ``zone.credentials.password``.
+    :param user: whose password this is. Then it may be written as in ``one_auth``, after the user
+        and a colon. A password that itself begins like that has to be written so.
     """
     place, text = _read(source, key, reporter, aws or SecretsConfig())
-    secret = text if whole else text.partition("\n")[0].strip()
+    secret = text.removeprefix("\N{BYTE ORDER MARK}")
+    if not whole:
+        secret = secret.partition("\n")[0].strip()
+        if "\0" in secret:
+            raise _not_utf_8(key, place)
+    if user is not None:
+        secret = secret.removeprefix(f"{user}:")
     if not secret.strip():
         where = "there" if whole else "on its first line"
         raise ConfigError(
@@ -63,8 +72,16 @@ def resolve(
     return Secret(secret)
 
 
+def _not_utf_8(key: str, place: str) -> ConfigError:
+    return ConfigError(
+        f"{key}: {place} cannot be read: it is not text in UTF-8",
+        resolution="Convert it to UTF-8. Windows PowerShell writes UTF-16, unless you use "
+        "`Set-Content -Encoding utf8`.",
+    )
+
+
 def _read(
-    source: SecretSource, key: str, reporter: Reporter, aws: SecretsConfig
+    source: SecretSource, key: str, reporter: Reporter | None, aws: SecretsConfig
 ) -> tuple[str, str]:
     """Return a description of the source, and the text that it holds."""
     if source.file is not None:
@@ -86,17 +103,18 @@ def withhold_secret_env(*sources: SecretSource | None) -> None:
             process.withhold(source.env)
 
 
-def _read_file(path: Path, key: str, reporter: Reporter) -> str:
+def _read_file(path: Path, key: str, reporter: Reporter | None) -> str:
     try:
         text = path.read_text(encoding="utf-8")
         mode = path.stat().st_mode
-    except (OSError, UnicodeDecodeError) as error:
-        why = error.strerror if isinstance(error, OSError) else "it is not text in UTF-8"
+    except UnicodeDecodeError:
+        raise _not_utf_8(key, f"the file {path}") from None
+    except OSError as error:
         raise ConfigError(
-            f"{key}: the file {path} cannot be read: {why}",
+            f"{key}: the file {path} cannot be read: {error.strerror}",
             resolution="Put the secret on its first line, then run the same command again.",
         ) from None
-    if mode & stat.S_IROTH:
+    if reporter is not None and mode & stat.S_IROTH:
         reporter.warn(f"{key}: {path} is world-readable; run: chmod 600 {path}")
     return text
 

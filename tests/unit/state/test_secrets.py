@@ -94,3 +94,47 @@ def test_the_remedy_for_an_empty_key_does_not_ask_for_one_line(file):
     with pytest.raises(ConfigError) as caught:
         resolve(SecretSource(file=file), key="--sign-key", reporter=ListReporter(), whole=True)
     assert "first line" not in caught.value.resolution
+
+
+@pytest.mark.parametrize("whole", [False, True])
+def test_a_byte_order_mark_is_ignored(file, monkeypatch, whole):
+    file.write_text("hunter2", "utf-8-sig")
+    monkeypatch.setenv("PW", "\ufeffhunter2")
+    for source in (
+        SecretSource(file=file),
+        SecretSource(env="PW"),
+        SecretSource(command=("cat", str(file))),
+    ):
+        assert resolve(source, key=KEY, reporter=ListReporter(), whole=whole) == Secret("hunter2")
+
+
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "utf-16-be"])
+def test_utf_16_is_refused_with_the_encoding_to_use(file, encoding):
+    file.write_text("hunter2\r\n", encoding)
+    for source in (SecretSource(file=file), SecretSource(command=("cat", str(file)))):
+        with pytest.raises(ConfigError) as caught:
+            fetch(source)
+        assert "UTF-8" in caught.value.resolution
+
+
+@pytest.mark.parametrize(
+    ("content", "password"),
+    [
+        ("oneadmin:hunter2\n", "hunter2"),
+        ("\ufeffoneadmin:hunter:2\r\n", "hunter:2"),
+        ("oneadmin:oneadmin:2", "oneadmin:2"),
+        ("oneadmin", "oneadmin"),
+        ("Oneadmin:hunter2", "Oneadmin:hunter2"),
+        ("hunter:2", "hunter:2"),
+    ],
+)
+def test_a_copy_of_one_auth_gives_the_password(file, content, password):
+    file.write_text(content)
+    found = resolve(SecretSource(file=file), key=KEY, reporter=ListReporter(), user="oneadmin")
+    assert found == Secret(password)
+
+
+def test_a_copy_of_one_auth_without_a_password_is_empty(file):
+    file.write_text("oneadmin:\n")
+    with pytest.raises(ConfigError, match="is empty"):
+        resolve(SecretSource(file=file), key=KEY, reporter=ListReporter(), user="oneadmin")
