@@ -1,6 +1,7 @@
 """Baking with real Packer and podman; a first run takes a base from Debian's mirror."""
 
 import os
+import re
 import subprocess
 import sys
 import time
@@ -316,7 +317,7 @@ def test_a_missing_program_is_named_with_its_package(
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(UnavailableError, match=program) as raised:
         bakery.builder().recipe()
-    assert f"Debian package {program}" in (raised.value.resolution or "")
+    assert re.search(f"(Debian package|apt install .*) {program}", raised.value.resolution or "")
 
 
 def test_another_program_named_packer_is_not_taken_for_it(

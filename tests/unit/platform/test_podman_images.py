@@ -126,3 +126,44 @@ def test_a_base_that_cannot_be_pulled_points_to_the_offline_guide(tmp_path: Path
     with pytest.raises(StepFailedError) as caught:
         build.prepare()
     assert "docs/offline.md" in caught.value.resolution
+
+
+@pytest.fixture
+def build(tmp_path, monkeypatch):
+    """On a machine that has Debian's keyring, an mmdebstrap that fails, and no base image."""
+    (tmp_path / "keyring").touch()
+    (tmp_path / "mmdebstrap").write_text('#!/bin/sh\necho "$PROBLEM" >&2\nexit 25\n')
+    (tmp_path / "mmdebstrap").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setattr(podman_images, "DEBIAN_KEYRING", str(tmp_path / "keyring"))
+    podman = SimpleNamespace(version="4.3.1", run=lambda *_, **__: SimpleNamespace(status=1))
+    return podman_images.PodmanBuild("mmdebstrap:trixie", podman, tmp_path, ListReporter())
+
+
+@pytest.mark.parametrize("missing", ["keyring", "mmdebstrap"])
+def test_what_the_base_needs_is_named_before_the_bake(build, tmp_path, missing):
+    assert build.base() == "mmdebstrap:trixie"
+    (tmp_path / missing).unlink()
+    with pytest.raises(UnavailableError, match=missing) as raised:
+        build.base()
+    for remedy in ("apt install debian-archive-keyring mmdebstrap", "image.base", "debian:13"):
+        assert remedy in raised.value.resolution
+    build.source = "docker.io/library/debian:13"
+    assert build.base() == build.source
+
+
+@pytest.mark.parametrize(
+    ("problem", "is_keyring"),
+    [
+        ("W: GPG error: the public key is not available: NO_PUBKEY 6ED0E7B82643E131", True),
+        ("Sub-process /usr/bin/sqv returned an error code (1): Missing key 4CB50190", True),
+        ("E: No space left on device", False),
+    ],
+)
+def test_a_keyring_that_is_too_old_gets_a_remedy(build, monkeypatch, problem, is_keyring):
+    monkeypatch.setenv("PROBLEM", problem)
+    with pytest.raises(StepFailedError) as raised:
+        build.prepare()
+    assert problem in raised.value.details
+    for remedy in ("debian-archive-keyring", "image.base"):
+        assert (remedy in raised.value.resolution) == is_keyring

@@ -11,6 +11,7 @@ import hashlib
 import os
 import re
 import resource
+import shutil
 import tempfile
 import tomllib
 from collections.abc import Mapping, Sequence
@@ -48,6 +49,10 @@ SYSTEM_FILES = (Path("/usr/share/containers/containers.conf"), Path("/etc/contai
 REPOSITORY = "localhost/onebaton-base"
 IMAGE_REPOSITORY = "localhost/onebaton/opennebula"
 
+#: Where mmdebstrap looks for the keys of Debian's suites.
+DEBIAN_KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
+#: What apt prints for a signature by an unknown key, with gpgv and with sqv.
+_UNKNOWN_KEY = re.compile(r"NO_PUBKEY|Missing key")
 _SUITE = re.compile(r"[a-z][a-z0-9-]*")
 #: Remove what mmdebstrap copied from this machine, and host keys that all nodes would share.
 _HOOKS = (
@@ -258,8 +263,7 @@ class PodmanBuild:
         """Name the base as configured; a changed image under the same name is not noticed."""
         _ = self.podman.version
         if self._suite is not None and not self._has_base():
-            _require_mmdebstrap()
-            self._require_keyring()
+            self._require_mmdebstrap()
         return self.source
 
     def variables(self, recipe: Recipe, tag: str) -> Mapping[str, str]:
@@ -286,7 +290,7 @@ class PodmanBuild:
             raise StepFailedError(
                 f"the base image {self.source} cannot be pulled",
                 details=completed.stderr.strip().splitlines()[-process.SHOWN_LINES :],
-                resolution="Correct `image.base` in cluster.yaml, or use `mmdebstrap:SUITE`, "
+                resolution="Correct `image.base`, or use `mmdebstrap:SUITE`, "
                 "which downloads from Debian. Without internet access, see docs/offline.md.",
             )
 
@@ -333,7 +337,7 @@ class PodmanBuild:
         if not _SUITE.fullmatch(suite):
             raise ConfigError(
                 f"image.base {self.source!r} names no Debian suite",
-                resolution="Write e.g. `base: mmdebstrap:trixie`.",
+                resolution="Name one, as in mmdebstrap:trixie.",
             )
         return suite
 
@@ -341,24 +345,44 @@ class PodmanBuild:
         args = ["image", "exists", self.reference]
         return self.podman.run(args, check=False).status == 0
 
-    def _require_keyring(self) -> None:
+    @property
+    def _keyring(self) -> Path:
         known = self._distribution
-        if known is not None and known.mirrors and not Path(known.keyring).exists():
-            raise UnavailableError(
-                f"the packages of {known.name} cannot be verified: there is no {known.keyring}",
-                resolution="Install the distribution's keyring on this machine, or name a "
-                "container image in `image.base`.",
-            )
+        return Path(known.keyring if known and known.keyring else DEBIAN_KEYRING)
+
+    @property
+    def _keyring_package(self) -> str:
+        is_ubuntu = self._keyring.name.startswith("ubuntu")
+        return "ubuntu-keyring" if is_ubuntu else "debian-archive-keyring"
+
+    @property
+    def _other_base(self) -> str:
+        """The remedy that needs neither mmdebstrap nor a keyring."""
+        known = self._distribution
+        image = known.aliases[0] if known else f"debian:{self._suite}"
+        return f"name a container image with `image.base`, such as docker.io/library/{image}"
+
+    def _require_mmdebstrap(self) -> str:
+        """Returns the program's path, if the keyring is there too."""
+        program = shutil.which("mmdebstrap")
+        if program is not None and self._keyring.exists():
+            return program
+        missing = f"the keyring {self._keyring}" if program else "the executable mmdebstrap"
+        raise UnavailableError(
+            f"the base image {self.source} cannot be built: this machine lacks {missing}",
+            resolution=f"On Debian or Ubuntu, run `apt install {self._keyring_package} mmdebstrap`. "
+            f"On other systems, such as AlmaLinux, {self._other_base}.",
+        )
 
     def _bootstrap(self, suite: str) -> None:
-        program = _require_mmdebstrap()
+        program = self._require_mmdebstrap()
         name = self._distribution.name if self._distribution else f"Debian {suite}"
         self.reporter.note(f"base image: {name}, built once")
         self.reporter.progress(f"mmdebstrap fetches and unpacks {name} (half a minute or more)")
         self.directory.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(prefix="base-", dir=self.directory) as directory:
             archive = Path(directory) / "base.tar"
-            process.run(
+            completed = process.run(
                 [
                     program,
                     "--variant=minbase",
@@ -369,15 +393,20 @@ class PodmanBuild:
                     *self._sources,
                 ],
                 timeout_s=BOOTSTRAP_TIMEOUT_S,
+                check=False,
                 what=f"bootstrapping {name}",
             )
+            if completed.status != 0:
+                error = process.ProgramError(completed, what=f"bootstrapping {name}")
+                if _UNKNOWN_KEY.search(completed.stderr + completed.stdout):
+                    error.resolution = (
+                        f"The keyring {self._keyring} is too old for {name}. Install the package "
+                        f"{self._keyring_package} of {name}, or {self._other_base}."
+                    )
+                raise error
             self.reporter.progress("podman imports the base image")
             self.podman.run(
                 ["import", "--quiet", str(archive), self.reference],
                 timeout_s=IMPORT_TIMEOUT_S,
                 what="importing the base image",
             )
-
-
-def _require_mmdebstrap() -> str:
-    return process.require_program("mmdebstrap", package="the Debian package mmdebstrap")
