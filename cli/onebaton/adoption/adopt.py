@@ -11,7 +11,7 @@ from onebaton.adoption.document import Draft
 from onebaton.adoption.draft import describe, platform_of
 from onebaton.adoption.foreign import read_key
 from onebaton.adoption.hypervisors import ask_hypervisors, examine_hypervisors
-from onebaton.adoption.image import find_target
+from onebaton.adoption.image import find_target, read_login
 from onebaton.adoption.podman import examine_front_ends, explain
 from onebaton.adoption.proposal import fetch_baked
 from onebaton.adoption.survey import Access, ForeignZone, open_scanner, survey_zone, vips_of
@@ -67,12 +67,14 @@ def adopt_zone(
     reporter: Reporter,
     *,
     force: bool,
+    login_file: Path | None,
 ) -> Adopted:
     """Nothing lasting is changed in the zone or on its machines."""
     base = out.absolute().parent
     directory = out.with_name(InventoryConfig().directory)
     source = SecretSource(file=access.password_file)
-    password = resolve(source, key="--password-file", reporter=reporter)
+    password = resolve(source, key="--password-file", reporter=reporter, user=access.user)
+    login = read_login(login_file, reporter)
     session = session_of(access.user, password)
     settings = SshConfig(user=access.ssh_user, port=access.ssh_port, key=access.ssh_key)
     names = ServerNames(settings, urlsplit(access.endpoint).hostname or "")
@@ -83,7 +85,7 @@ def adopt_zone(
         found = survey_zone(access, open_api(), ssh, reporter, password)
         installed = found.machine.version
         reporter.progress("looking for the release")
-        target = find_target(found.machine, version)
+        target = find_target(found.machine, version, login)
         if target.version is not None and version_key(target.version) < version_key(installed):
             raise RefusedError(
                 f"--version: the zone runs {installed}, and OpenNebula cannot downgrade",

@@ -61,7 +61,10 @@ def describe(
     )
     draft.settings["zone"] = _zone(draft, found, platform, base)
     draft.settings["platform"] = {"kind": platform, **PLATFORMS[platform]}
-    draft_image(draft, machine, target or Target())
+    target = target or Target()
+    if target.login_file is not None:
+        target = replace(target, login_file=Path(_path(target.login_file, base)))
+    draft_image(draft, machine, target)
     if platform == "kvm":
         draft_kvm(draft, found)
     elif hosting is not None:

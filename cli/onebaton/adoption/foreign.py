@@ -50,6 +50,7 @@ class ForeignMachine:
     :param gateway: of its default route; empty if it has none.
     :param database: the server's version and the character set; each is empty if unreadable.
     :param keys: paths of apt keys with OpenNebula in their name.
+    :param rpm_keys: the text of the keys in rpm's database with OpenNebula in their name.
     :param mtus: by the name of the interface.
     :param sunstone_port: 0 unless the Ruby Sunstone is enabled.
     """
@@ -70,6 +71,7 @@ class ForeignMachine:
     vm_logs: int = 0
     topology: Mapping[str, str] = field(default_factory=dict)
     sunstone_port: int = 0
+    rpm_keys: str = ""
 
     def hook(self, role: str) -> RaftHook:
         name = f"RAFT_{role.upper()}_HOOK"
@@ -105,6 +107,7 @@ def parse(output: str) -> ForeignMachine:
             for source in parse_sources(_decode(values["sources"]))
         ),
         keys=tuple(values["keys"].split()),
+        rpm_keys=_decode(values.get("rpm_keys", "")),
         size=Size(*map(int, values["size"].split())),
         mtus={name: int(mtu) for name, mtu in re.findall(r"(\S+),(\d+)", values["mtus"])},
         vm_logs=int(values.get("vm_logs", 0)),
@@ -114,10 +117,11 @@ def parse(output: str) -> ForeignMachine:
 
 
 def _without_login(repository: Repository, logins: Iterable[str]) -> Repository:
-    """Strip the login, and record whether the URL or apt's auth.conf has one."""
+    """Strip the login, and record whether the source, its URL or apt's auth.conf has one."""
     url = repository.url.replace("//LOGIN@", "//")
     known = any(re.match(rf"(\w+://)?{re.escape(machine)}", url) for machine in logins)
-    return replace(repository, url=url, needs_login=known or url != repository.url)
+    needs_login = repository.needs_login or known or url != repository.url
+    return replace(repository, url=url, needs_login=needs_login)
 
 
 def _decode(text: str) -> str:
@@ -140,7 +144,9 @@ def parse_sources(text: str) -> Iterator[Repository]:
             continue
         for line in lines:
             if found := re.match(r"baseurl\s*=\s*(\S+)", line):
-                yield Repository(found[1], "./", (), "")
+                file = re.search(r"^gpgkey\s*=.*?\bfile:/*(/[^\s,$]+)(?![^\s,])", paragraph, re.M)
+                has_login = "username=LOGIN" in lines
+                yield Repository(found[1], "./", (), file[1] if file else "", has_login)
             found = re.match(r"deb\s+(?:\[([^]]*)\]\s+)?(\S+)\s+(\S+)\s*([^#]*)", line)
             if found is not None:
                 options = dict(word.split("=", 1) for word in (found[1] or "").split())

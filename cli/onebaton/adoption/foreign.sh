@@ -9,7 +9,7 @@ source ../node/inspection/packages.sh
 source ../node/inspection/topology.sh
 
 coded() { echo "$1=$(base64 -w 0)"; }
-no_login() { sed -E 's,//[^/ ]*@,//LOGIN@,g; /^(username|password) *=/ d'; }
+no_login() { sed -E 's,//[^/ ]*@,//LOGIN@,g; s/^username *=.*/username=LOGIN/; /^password *=/ d'; }
 
 system=$(. /etc/os-release; echo "${ID-} ${VERSION_ID-} ${VERSION_CODENAME-}")
 echo "system=$system"
@@ -43,3 +43,6 @@ for file in /etc/apt/sources.list /etc/apt/sources.list.d/* /etc/yum.repos.d/*; 
 done | no_login | coded sources
 echo "keys=$(ls /etc/apt/keyrings/*opennebula* /usr/share/keyrings/*opennebula* \
   /etc/apt/trusted.gpg.d/*opennebula* 2>/dev/null | tr '\n' ' ' || true)"
+{ rpm -q --qf '%{NAME}-%{VERSION}-%{RELEASE} %{SUMMARY}\n' gpg-pubkey |
+  awk 'tolower($0) ~ /opennebula/ { print $1 }' |
+  xargs -r rpm -q --qf '%{DESCRIPTION}\n' || true; } 2>/dev/null | coded rpm_keys

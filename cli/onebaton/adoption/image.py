@@ -2,7 +2,10 @@
 
 import re
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
 from urllib.parse import urlsplit
 
 from onebaton.adoption.document import Draft
@@ -22,21 +25,41 @@ from onebaton.config.packages import describe_removal, is_removed, with_successo
 from onebaton.config.release_urls import is_series, list_release_urls, series_of, split_url
 from onebaton.config.repository import RepositoryConfig
 from onebaton.config.starter import KEY_LINE, name_base, vendors_repository
+from onebaton.config.types import SecretSource
 from onebaton.errors import UnavailableError, UsageError
 from onebaton.image.releases import explain_missing, list_releases, read_releases
+from onebaton.image.repository import LoginError, split_login, with_login
+from onebaton.model.secret import Secret
+from onebaton.ports import Reporter
+from onebaton.state.secrets import resolve
 
 LOGIN_FILE = "repository_login"
+LOGIN_OPTION = "--repository-login"
+LOGIN_REMEDY = f"Write a valid login into a file as USER:PASSWORD, and name it with {LOGIN_OPTION}."
 
 #: Whether a repository is known to lack a release.
 Lacks = Callable[[Repository, str], bool]
 
 
 @dataclass(frozen=True, slots=True)
+class Login:
+    """The login of a package repository, and the file that holds it."""
+
+    file: Path
+    secret: Secret
+
+
+@dataclass(frozen=True, slots=True)
 class Target:
-    """The release to draft; by default that of the old servers."""
+    """The release to draft; by default that of the old servers.
+
+    :param system: of new nodes; by default the newest one that has packages of the release.
+    """
 
     version: str | None = None
     lacks: Lacks = lambda _repository, _version: False
+    login_file: Path | None = None
+    system: Distribution | None = None
 
 
 def draft_image(draft: Draft, machine: ForeignMachine, target: Target) -> None:
@@ -50,9 +73,11 @@ def draft_image(draft: Draft, machine: ForeignMachine, target: Target) -> None:
             f"the current release. The old servers run {machine.version}, which supports none of "
             "the systems that onebaton bakes.",
         )
-    system, repository = _draft_repository(draft, machine, source, version, target.lacks)
+    system, repository = _draft_repository(draft, machine, source, version, target)
     settings = draft.settings["image"] = {"version": version, "repository": repository}
-    if source is not None and source.needs_login:
+    if target.login_file is not None:
+        name_login(repository, target.login_file)
+    elif source is not None and source.needs_login:
         _ask_for_login(draft, repository, source)
     named = named_by_repository(str(repository["url"]), str(repository["suite"]))
     if system is not (named or baseline()):
@@ -66,12 +91,12 @@ def draft_image(draft: Draft, machine: ForeignMachine, target: Target) -> None:
 
 
 def _draft_repository(
-    draft: Draft, machine: ForeignMachine, source: Repository | None, version: str, lacks: Lacks
+    draft: Draft, machine: ForeignMachine, source: Repository | None, version: str, target: Target
 ) -> tuple[Distribution, dict[str, object]]:
     """The system of new nodes, and a repository with packages for it."""
     distribution, release, _ = machine.system
-    for system, found in _list_mirrors(machine, source, version):
-        if not lacks(found, version):
+    for system, found in _list_mirrors(machine, source, version, target.system):
+        if not target.lacks(found, version):
             if source is None or source.url not in list_release_urls(found.url, version):
                 draft.guess(
                     "image.repository",
@@ -79,26 +104,41 @@ def _draft_repository(
                     f"{system.name}. They run {machine.version} on {distribution} {release}.",
                 )
             return system, _reuse(draft, machine, found)
-    system = choose_for_release(version) or baseline()
-    draft.missing.append(KEY_LINE)
+    system = target.system or choose_for_release(version) or baseline()
+    vendors = _locate_vendors(source, version, system)
+    # The key of a repository on another server may be that of a mirror.
+    is_same_server = source is not None and urlsplit(source.url)[1] == urlsplit(vendors.url)[1]
+    draft.key = find_key(machine, source) if is_same_server else machine.rpm_keys
+    if not draft.key:
+        draft.missing.append(KEY_LINE)
     where = f"from {source.url}" if source is not None else "from an unknown source"
     draft.guess(
         "image.repository",
         f"new nodes run {system.name}. The old servers run {distribution} {release}, with "
         f"packages {where}.",
     )
-    return system, vendors_repository(version, system)
+    return system, vendors_repository(version, system) | {"url": vendors.url}
+
+
+def _locate_vendors(source: Repository | None, version: str, system: Distribution) -> Repository:
+    """The vendor's repository. If the old servers have a login, it is on that login's server."""
+    vendors = RepositoryConfig.of_draft(vendors_repository(version, system))
+    found = Repository(vendors.url, vendors.suite, tuple(vendors.components), "")
+    if source is None or not source.needs_login:
+        return found
+    url = urlsplit(found.url)._replace(netloc=urlsplit(source.url).netloc).geturl()
+    return replace(found, url=url, needs_login=True)
 
 
 def _list_mirrors(
-    machine: ForeignMachine, source: Repository | None, version: str
+    machine: ForeignMachine, source: Repository | None, version: str, only: Distribution | None
 ) -> Iterator[tuple[Distribution, Repository]]:
     """Where the old servers' repository may have a release, the newest system first."""
     distribution, _, codename = machine.system
     if source is None or distribution not in ("debian", "ubuntu"):
         return
     old = named_by_base(codename)
-    for system in list_for_release(version):
+    for system in [only] if only else list_for_release(version):
         url = replace_system(source.url, system.repository)
         # A URL that names no system is known to have packages only for the old system.
         if not url and system is old:
@@ -114,7 +154,7 @@ def _reuse(draft: Draft, machine: ForeignMachine, source: Repository) -> dict[st
     if source.components:
         repository["components"] = list(source.components)
     if source.url.startswith("http"):
-        draft.key = next((key for key in (source.signed_by, *machine.keys) if _is_key(key)), "")
+        draft.key = find_key(machine, source)
         repository["key"] = "opennebula.asc"
         if not draft.key:
             draft.missing.append(KEY_LINE)
@@ -126,9 +166,7 @@ def _reuse(draft: Draft, machine: ForeignMachine, source: Repository) -> dict[st
 
 def _ask_for_login(draft: Draft, repository: dict[str, object], source: Repository) -> None:
     """The login is not copied from the old servers: name a file for it."""
-    if (url := str(repository["url"])).startswith("http"):
-        # On another distribution, the address is a guess, but its server is that of the login.
-        repository["url"] = urlsplit(url)._replace(netloc=urlsplit(source.url).netloc).geturl()
+    if str(repository["url"]).startswith("http"):
         repository["login"] = {"file": LOGIN_FILE}
         draft.missing.append(f"(umask 077; cat > {LOGIN_FILE})  # type USER:PASSWORD")
     draft.losses.append(
@@ -137,9 +175,11 @@ def _ask_for_login(draft: Draft, repository: dict[str, object], source: Reposito
     )
 
 
-def _is_key(text: str) -> bool:
-    """Whether this is a key or its path, and not only its fingerprint."""
-    return text.startswith(("/", "-----BEGIN"))
+def find_key(machine: ForeignMachine, source: Repository | None) -> str:
+    """The key that the machine trusts for OpenNebula's packages, or its path; empty if none."""
+    keys = (machine.rpm_keys, source.signed_by if source else "", *machine.keys)
+    # apt's sources may name only a fingerprint.
+    return next((key for key in keys if key.startswith(("/", "-----BEGIN"))), "")
 
 
 def choose_source(repositories: Sequence[Repository], version: str) -> Repository | None:
@@ -163,53 +203,91 @@ def choose_source(repositories: Sequence[Repository], version: str) -> Repositor
     return max(others, key=rank, default=None)
 
 
-def find_target(machine: ForeignMachine, wanted: str | None) -> Target:
+def read_login(file: Path | None, reporter: Reporter | None = None) -> Login | None:
+    if file is None:
+        return None
+    file = file.absolute()
+    secret = resolve(SecretSource(file=file), key=LOGIN_OPTION, reporter=reporter)
+    split_login(secret, LOGIN_OPTION)
+    return Login(file, secret)
+
+
+def name_login(repository: dict[str, object], file: Path) -> None:
+    if not str(repository["url"]).startswith("http"):
+        raise UsageError(
+            f"{LOGIN_OPTION}: the package repository {repository['url']} is a directory",
+            resolution="Leave out that option.",
+        )
+    repository["login"] = {"file": str(file)}
+
+
+def find_target(
+    machine: ForeignMachine,
+    wanted: str | None,
+    login: Login | None = None,
+    system: Distribution | None = None,
+) -> Target:
     """The release for ``--version``, from the old servers' repository or else the vendor's.
 
     A full release is refused only if a repository that could be read lacks it.
     """
+    target = Target(wanted, login_file=login.file if login else None, system=system)
     if wanted is None:
-        return Target()
+        return target
     source = choose_source(machine.repositories, machine.version)
-    mirrors = {system.name: found for system, found in _list_mirrors(machine, source, wanted)}
-    if source is not None and (source.needs_login or not source.url.startswith("http")):
-        return Target(_require_release(wanted, source.url))
-    settings = vendors_repository(wanted, choose_for_release(wanted) or baseline())
-    vendors = RepositoryConfig.of_draft(settings)
-    lacking = []
-    for repository in (*map(_as_config, mirrors.values()), vendors):
+    if source is not None and not source.url.startswith("http"):
+        _require_release(wanted, source.url, "it is a directory on the old servers")
+        return target
+    if source is not None and source.needs_login and login is None:
+        _require_release(wanted, source.url, "it needs a login", LOGIN_REMEDY)
+        return target
+    mirrors = {one.name: found for one, found in _list_mirrors(machine, source, wanted, system)}
+    vendors = _locate_vendors(source, wanted, system or choose_for_release(wanted) or baseline())
+    target, lacking = replace(target, lacks=partial(_lacks_release, login)), []
+    for found in (*mirrors.values(), vendors):
         try:
+            repository = _log_in(found, login)
             releases = list_releases(repository, series_of(wanted))
-        except UnavailableError:
+        except UnavailableError as error:
+            remedy = LOGIN_REMEDY if isinstance(error, LoginError) else ""
+            _require_release(wanted, found.url, error.details[-1], remedy)
             break
         if wanted in releases or (releases and is_series(wanted)):
-            return Target(wanted if wanted in releases else releases[0], lacks_release)
+            return replace(target, version=wanted if wanted in releases else releases[0])
         # A mirror without the series says nothing about the release.
-        if releases or repository is vendors or is_series(wanted):
+        if releases or found is vendors or is_series(wanted):
             lacking.append((len(releases), repository))
     if lacking:
         raise explain_missing(max(reversed(lacking), key=lambda pair: pair[0])[1], wanted)
-    return Target(_require_release(wanted, repository.url), lacks_release)
+    return target
 
 
-def _require_release(wanted: str, url: str) -> str:
+def _require_release(wanted: str, url: str, why: str, remedy: str = "") -> None:
     if is_series(wanted):
         raise UsageError(
-            f"--version: the newest release of {wanted} is unknown: `adopt` cannot read {url}",
-            resolution=f"Name the release, such as {wanted}.0.",
+            f"--version: the newest release of {wanted} is unknown: {url} cannot be read",
+            details=[why],
+            resolution=remedy or f"Name the release, such as {wanted}.0.",
         )
-    return wanted
 
 
-def _as_config(repository: Repository) -> RepositoryConfig:
-    return RepositoryConfig.model_construct(
-        url=repository.url, suite=repository.suite, components=repository.components
+def _log_in(found: Repository, login: Login | None) -> RepositoryConfig:
+    """Only a repository that needs the login gets it: the old servers' source may be a guess."""
+    repository = RepositoryConfig.model_construct(
+        url=found.url, suite=found.suite, components=found.components
     )
+    if login is None:
+        return repository
+    if not found.needs_login:
+        with suppress(LoginError):
+            read_releases(repository)
+            return repository
+    return with_login(repository, login.secret)
 
 
-def lacks_release(repository: Repository, version: str) -> bool:
+def _lacks_release(login: Login | None, repository: Repository, version: str) -> bool:
     """Read a repository's index. If it is unreachable from here, nothing is known."""
     try:
-        return version not in read_releases(_as_config(repository))
+        return version not in read_releases(_log_in(repository, login))
     except UnavailableError:
         return False

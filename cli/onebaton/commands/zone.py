@@ -30,11 +30,14 @@ Endpoint = Annotated[
     str,
     Argument(metavar="ADDRESS", help="The zone's address: a host, or http://10.0.0.100:2633/RPC2."),
 ]
-PasswordFile = Annotated[Path, Option(help="File whose first line is the user's password.")]
+PasswordFile = Annotated[Path, Option(help="File with the user's password, or a copy of one_auth.")]
 User = Annotated[str, Option(help="OpenNebula's administrator.")]
 SshUser = Annotated[str, Option(help="User on the machines.")]
 SshPort = Annotated[int, Option(help="Port of sshd there.")]
 SshKey = Annotated[Path, Option(help="Private key for ssh.")]
+RepositoryLogin = Annotated[
+    Path | None, Option(help="File with USER:PASSWORD, if the package repository needs a login.")
+]
 DEFAULT_KEY = Path("~/.ssh/id_ed25519")
 
 
@@ -97,8 +100,18 @@ def assess(
         str | None,
         Option(help="URL or local directory of its packages. Default: that of the servers."),
     ] = None,
-    repository_login: Annotated[
-        Path | None, Option(help="File with USER:PASSWORD, if the repository needs a login.")
+    repository_login: RepositoryLogin = None,
+    repository_key: Annotated[
+        Path | None,
+        Option(help="File with the repository's public key. Default: that of the servers."),
+    ] = None,
+    base: Annotated[
+        str | None,
+        Option(
+            metavar="IMAGE",
+            help="Container image to install the release on, such as docker.io/library/debian:13. "
+            "Default: mmdebstrap builds one.",
+        ),
     ] = None,
     plain: Annotated[
         bool | None,
@@ -112,7 +125,7 @@ def assess(
     container without a network. The exit status is 4 if a problem would block a rollout.
     """
     access = usecases.assess.Access(endpoint, user, password_file, ssh_user, ssh_port, ssh_key)
-    release = usecases.assess.Release(version, repository, repository_login)
+    release = usecases.assess.Release(version, repository, repository_login, repository_key, base)
     view = usecases.assess.assess(access, release, plain=plain)
     show(view, as_json=json)
     raise Exit(Status.REFUSED if view.blocked else Status.OK)
@@ -140,6 +153,7 @@ def adopt(
             help="Release to upgrade to: 7.4.0, or 7.4 for its newest. Default: the installed one."
         ),
     ] = None,
+    repository_login: RepositoryLogin = None,
     out: Annotated[Path, Option(help="The file to write.")] = DEFAULT_CONFIG,
     force: Force = False,
 ) -> None:
@@ -149,7 +163,11 @@ def adopt(
     the network, each front-end takes a free address for a few seconds.
     """
     access = usecases.adopt.Access(endpoint, user, password_file, ssh_user, ssh_port, ssh_key)
-    print_lines(usecases.adopt.adopt(access, out, platform, version, force=force))
+    print_lines(
+        usecases.adopt.adopt(
+            access, out, platform, version, force=force, login_file=repository_login
+        )
+    )
 
 
 @command(app, "inventory")

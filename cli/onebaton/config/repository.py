@@ -22,6 +22,10 @@ from onebaton.config.types import (
 _PUBLIC_KEY = (b"-----BEGIN PGP PUBLIC KEY BLOCK-----", b"\x98", b"\x99", b"\x9a", b"\xc6")
 
 
+def is_public_key(file: Path) -> bool:
+    return file.read_bytes().lstrip().startswith(_PUBLIC_KEY)
+
+
 class RepositoryConfig(Section):
     """Source of the OpenNebula packages."""
 
@@ -56,7 +60,6 @@ class RepositoryConfig(Section):
     @field_validator("key")
     @classmethod
     def _public_key(cls, value: Path | None, info: ValidationInfo) -> Path | None:
-        is_here = files_are_here(info)
-        if value and is_here and not value.read_bytes().lstrip().startswith(_PUBLIC_KEY):
+        if value and files_are_here(info) and not is_public_key(value):
             raise ValueError(f"{value} is not an OpenPGP public key")
         return value

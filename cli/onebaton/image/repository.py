@@ -45,6 +45,10 @@ class NoIndexError(ConfigError):
     """There is no repository at an address."""
 
 
+class LoginError(UnavailableError):
+    """A repository refuses a request that has no login, or a wrong one."""
+
+
 @dataclass(frozen=True, slots=True)
 class Package:
     """A package file of a repository; ``version`` includes Debian's revision (``6.10.0-1``)."""
@@ -91,16 +95,22 @@ def public_url(repository: RepositoryConfig) -> str:
     return urlunsplit(parts._replace(netloc=parts.netloc.rpartition("@")[2]))
 
 
+def split_login(login: Secret, key: str) -> tuple[str, str]:
+    """The user and the password. ``key`` names the setting or option in the error."""
+    user, colon, password = login.reveal().partition(":")
+    if not (user and colon and password):
+        raise ConfigError(
+            f"{key} is not of the form USER:PASSWORD",
+            resolution="Correct the secret that it names.",
+        )
+    return user, password
+
+
 def with_login(repository: RepositoryConfig, login: Secret | None) -> RepositoryConfig:
     """Add ``USER:PASSWORD`` to the repository's URL; raises ConfigError if it is malformed."""
     if login is None:
         return repository
-    user, colon, password = login.reveal().partition(":")
-    if not (user and colon and password):
-        raise ConfigError(
-            "image.repository.login is not of the form USER:PASSWORD",
-            resolution="Correct the secret that it names.",
-        )
+    user, password = split_login(login, "image.repository.login")
     parts = urlsplit(public_url(repository))
     netloc = f"{quote(user, safe='')}:{quote(password, safe='')}@{parts.netloc}"
     return repository.model_copy(update={"url": urlunsplit(parts._replace(netloc=netloc))})
@@ -266,7 +276,11 @@ def _download(repository: RepositoryConfig, path: str) -> bytes | None:
             return content
         problem = f"{answer.status_code} {answer.reason}"
         if answer.status_code in (requests.codes.unauthorized, requests.codes.forbidden):
-            problem += ": it needs a valid login in `image.repository.login`"
+            raise LoginError(
+                f"the package repository {public} needs a valid login",
+                details=[f"GET {public}/{path}", problem],
+                resolution="Name a file with USER:PASSWORD in `image.repository.login`.",
+            )
     except TimeoutError:
         problem = f"timed out after {DOWNLOAD_TIMEOUT_S:g} s"
     except requests.RequestException as error:

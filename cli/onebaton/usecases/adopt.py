@@ -28,16 +28,25 @@ __all__ = ["Access"]
 
 
 def adopt(
-    access: Access, out: Path, platform: str | None, version: str | None, *, force: bool
+    access: Access,
+    out: Path,
+    platform: str | None,
+    version: str | None,
+    *,
+    force: bool,
+    login_file: Path | None = None,
 ) -> Iterator[str]:
     """Write the files; yields the summary."""
     require_bakeable(version)
     if out.exists() and not force:
         raise UsageError(f"{out} exists already", resolution="Name another file, or add --force.")
     access = check_access(access)
-    ignored = ignore_private_files(out, [access.password_file, access.ssh_key])
+    private = [access.password_file, access.ssh_key, *([login_file] if login_file else [])]
+    ignored = ignore_private_files(out, private)
     with open_reporter() as reporter:
-        adopted = adopt_zone(access, out, platform, version, reporter, force=force)
+        adopted = adopt_zone(
+            access, out, platform, version, reporter, force=force, login_file=login_file
+        )
     draft = adopted.draft
     if adopted.module is not None:
         yield f"wrote {adopted.module}: define your machine in it"
