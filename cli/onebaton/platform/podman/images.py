@@ -370,8 +370,8 @@ class PodmanBuild:
         missing = f"the keyring {self._keyring}" if program else "the executable mmdebstrap"
         raise UnavailableError(
             f"the base image {self.source} cannot be built: this machine lacks {missing}",
-            resolution=f"On Debian or Ubuntu, run `apt install {self._keyring_package} mmdebstrap`. "
-            f"On other systems, such as AlmaLinux, {self._other_base}.",
+            resolution=f"On Debian or Ubuntu, run `apt install {self._keyring_package} "
+            f"mmdebstrap`. On other systems, such as AlmaLinux, {self._other_base}.",
         )
 
     def _bootstrap(self, suite: str) -> None:
