@@ -25,7 +25,8 @@ ONEBATON := $(BIN)/onebaton
 SETUP := scripts/setup.sh
 # Tools that Debian lacks are installed here. A tool that is already on PATH takes precedence.
 TOOLS := .cache/tools
-export PATH := $(PATH):$(CURDIR)/$(TOOLS)/bin
+# Plain `su` keeps the PATH of an ordinary user.
+export PATH := $(PATH):/usr/local/sbin:/usr/sbin:/sbin:$(CURDIR)/$(TOOLS)/bin
 export PYTHON VENV TOOLS
 
 args = --config $(CONFIG) $(if $(VERSION),--version $(VERSION))
@@ -180,6 +181,7 @@ test-vm-host: setup ## Run a node on an emulated server with its own kernel; not
 test-real: setup ## Run the acceptance suite on real OpenNebula packages (ONEBATON_REPO=directory or URL, TESTS=files)
 	@$(BIN)/python -m tests.real.packages
 	@$(SETUP) runners
+	@$(SETUP) mysql
 	@$(BIN)/pytest $(TESTS) --exitfirst --verbose --durations 0 --durations-min 20
 
 bench: setup ## Run the benchmarks

@@ -6,6 +6,7 @@ in this module, so that it imports nothing slow. Other libraries are imported wh
 
 import gc
 import importlib
+import io
 import os
 import signal
 import sys
@@ -18,7 +19,7 @@ from onebaton.errors import OnebatonError, Status, UsageError, explaining_disk_e
 #: By task, the first word of each command: its module in ``onebaton.commands``, and its help.
 GROUPS = {
     "Upgrade a zone, in this order": {
-        "assess": ("zone", "report what a release would do to your VMs; needs no setup"),
+        "assess": ("zone", "report what a release would do to your VMs; only reads the zone"),
         "adopt": ("zone", "write the cluster.yaml of an existing zone"),
         "bake": ("images", "bake an image of a front-end, and test it"),
         "rehearse": ("cutover", "try the upgrade on a copy of the zone's database"),
@@ -73,6 +74,7 @@ GROUPS = {
     },
 }
 COMMANDS = {name: entry for group in GROUPS.values() for name, entry in group.items()}
+ADMINISTRATION_TOOLS = ("/usr/local/sbin", "/usr/sbin", "/sbin")
 
 
 def run() -> NoReturn:
@@ -81,6 +83,12 @@ def run() -> NoReturn:
     # "finally" is carried out, so that no child process is left behind.
     for sign in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(sign, signal.default_int_handler)
+    # Plain `su` keeps the PATH of an ordinary user, but podman and mmdebstrap need root's tools.
+    path = os.environ.get("PATH", os.defpath).split(os.pathsep)
+    os.environ["PATH"] = os.pathsep.join(dict.fromkeys([*path, *ADMINISTRATION_TOOLS]))
+    # A locale such as de_DE.ISO-8859-1 has no arrows.
+    if isinstance(sys.stdout, io.TextIOWrapper):
+        sys.stdout.reconfigure(errors="backslashreplace")
     # Nearly all objects of a short command are made by imports, and stay to its end. Collecting
     # garbage among them, during the run and at exit, took a sixth of its time.
     gc.set_threshold(100_000)

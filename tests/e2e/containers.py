@@ -55,7 +55,8 @@ def run_in(
     return process.run(
         [
             *("nsenter", "--target", pid, "--mount", "--uts", "--ipc", "--net", "--pid"),
-            *("env", "--ignore-environment", f"PATH={path}", "HOME=/root", "bash", "-c", script),
+            *("env", "--ignore-environment", f"PATH={path}", "HOME=/root", "bash", "-c"),
+            f"umask 022\n{script}",
         ],
         stdin=stdin,
         timeout_s=timeout_s,

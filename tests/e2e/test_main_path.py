@@ -1,6 +1,6 @@
 """The one zone of ``make test``: a roll, a cut-over and a rollback, under writes to every pool.
 
-Each test starts from the result of the previous one.
+The commands run as under sudo. Each test starts from the result of the previous one.
 """
 
 import json
@@ -10,6 +10,7 @@ import pytest
 from tests.e2e.clients import Clients, clients, prove
 from tests.e2e.conftest import LATEST, NEW, OLD, lab_of, wait_whole
 from tests.e2e.lab import Lab
+from tests.e2e.login import logged_in
 from tests.e2e.running import run, wait_until
 
 pytestmark = pytest.mark.e2e
@@ -17,7 +18,10 @@ pytestmark = pytest.mark.e2e
 
 @pytest.fixture(scope="module")
 def zone() -> Iterator[Lab]:
-    with lab_of("main-path", "main", "10.201.111", version=NEW, bakes=(OLD, NEW, LATEST)) as lab:
+    with (
+        logged_in(),
+        lab_of("main-path", "main", "10.201.111", version=NEW, bakes=(OLD, NEW, LATEST)) as lab,
+    ):
         lab.onebaton("bootstrap", "--version", OLD)
         wait_whole(lab)
         yield lab

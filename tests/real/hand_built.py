@@ -151,6 +151,7 @@ def start_machines(
     storage = estate.folder / "storage"
     shutil.rmtree(storage, ignore_errors=True)
     storage.mkdir()
+    storage.chmod(0o755)
     add_machines(estate, packages, machines, *options, roles=roles)
 
 

@@ -1,5 +1,6 @@
 """``adopt`` and ``inventory``: describe an existing zone in ``cluster.yaml``."""
 
+import os
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -73,7 +74,7 @@ def adopt(
 
 def check_access(access: Access) -> Access:
     """Returns it with the API's URL, and with the key's whole path."""
-    key = access.ssh_key.expanduser()
+    key = _locate_key(access.ssh_key)
     for option, path in (("--password-file", access.password_file), ("--ssh-key", key)):
         if not path.is_file():
             raise UsageError(f"{option}: there is no file {path}", resolution="Name another one.")
@@ -84,6 +85,14 @@ def check_access(access: Access) -> Access:
             f"--ssh-key: {error.message}", details=error.details, resolution=error.resolution
         ) from None
     return replace(access, endpoint=endpoint_of(access.endpoint), ssh_key=key)
+
+
+def _locate_key(key: Path) -> Path:
+    """Under sudo, ``~`` is root's home. If the key is not there, it is in that of sudo's user."""
+    user = os.environ.get("SUDO_USER")
+    if user and key.is_relative_to("~") and not key.expanduser().exists():
+        return Path(os.path.expanduser(f"~{user}"), key.relative_to("~"))  # noqa: PTH111 - no error for an unknown user
+    return key.expanduser()
 
 
 def require_bakeable(version: str | None) -> None:

@@ -47,9 +47,13 @@ ALIVE_INTERVAL_S = 5
 #: The node itself ends a script this long after the deadline here.
 REMOTE_GRACE_S = 10
 
-#: Precedes every script: administration tools on PATH, messages in English. Scripts also get
-#: DEADLINE_FACTOR, a whole number by which they multiply their own deadlines.
-_PRELUDE = "export PATH=/usr/local/sbin:/usr/sbin:/sbin:/usr/local/bin:/usr/bin:/bin LC_ALL=C"
+_PATH = "PATH=/usr/local/sbin:/usr/sbin:/sbin:/usr/local/bin:/usr/bin:/bin"
+#: Precedes every script, so that it does not matter how the login became root: the usual umask,
+#: administration tools on PATH, and messages in English. Scripts also get DEADLINE_FACTOR, a whole
+#: number by which they multiply their own deadlines.
+_PRELUDE = f"umask 022; export {_PATH} HOME=/root LC_ALL=C"
+#: ssh passes the locale on, and the login shell of a machine that lacks it would print a warning.
+_LOCALE = {"LC_ALL": "C"}
 
 
 class Ssh:
@@ -119,7 +123,9 @@ class Ssh:
             timeout_s *= self.deadline_factor
         argv = self._argv(host, script, timeout_s)
         try:
-            done = process.run(argv, stdin=stdin or b"", timeout_s=timeout_s, check=False)
+            done = process.run(
+                argv, stdin=stdin or b"", timeout_s=timeout_s, env=_LOCALE, check=False
+            )
         except DeadlineError as error:
             stderr, location = shell.locate_failure(script, "\n".join(error.details[:-1]))
             if "read from master failed" in stderr:  # ssh lost the connection, and was reconnecting
@@ -146,7 +152,7 @@ class Ssh:
 
         ``timeout_s`` is not scaled: that of a stream follows from a setting, a limit or its size.
         """
-        with process.pipe(self._argv(host, script, timeout_s), stdin=stdin) as pipe:
+        with process.pipe(self._argv(host, script, timeout_s), stdin=stdin, env=_LOCALE) as pipe:
             pipe.argv = ("ssh", self._target(host))
             pipe.locate = partial(shell.locate_failure, script)
             yield pipe
@@ -159,7 +165,7 @@ class Ssh:
             "bash",
             "--norc",
             "-c",
-            f"{_PRELUDE} LC_ALL=C.UTF-8; {script}",
+            f"export {_PATH} LC_ALL=C.UTF-8; {script}",
         ]
         terminal = ["-t"] if os.isatty(0) and os.isatty(1) else []
         options = [*self._options(host), *terminal, "-o", "ControlMaster=no"]
@@ -198,6 +204,7 @@ class Ssh:
                     *("ssh", *self._options(host), *master, self._target(host)),
                 ],
                 timeout_s=self._connect_s * 2 + 5 * self.deadline_factor,
+                env=_LOCALE,
                 check=False,
                 what=f"connecting to {host.name}",
             )
