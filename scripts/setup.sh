@@ -7,6 +7,7 @@
 #   setup.sh demo                   the tools for a zone of containers on this machine
 #   setup.sh tests                  the tools for all tests
 #   setup.sh runners                the local runners of GitHub and GitLab, for the longer tests
+#   setup.sh mysql                  a MySQL 8 server, for the acceptance tests
 #   setup.sh clean                  destroys the zones of the demo and the tests
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -21,11 +22,11 @@ COMMON=(openssh-client zstd)
 CONTAINERS=(podman runc iptables containernetworking-plugins)
 LIBVIRT=(libvirt-clients mtools dosfstools)
 DISKS=(dosfstools e2fsprogs fdisk mtools qemu-utils syslinux syslinux-common systemd-boot-efi)
-DEMO=("${COMMON[@]}" "${CONTAINERS[@]}" packer mmdebstrap)
+DEMO=("${COMMON[@]}" "${CONTAINERS[@]}" packer mmdebstrap debian-archive-keyring)
 # mariadb-server-core is the server without a service: the tests start it.
 TESTS=("${DEMO[@]}" "${LIBVIRT[@]}" "${DISKS[@]}" busybox-static chromium curl dpkg-dev git jq
     libvirt-daemon mariadb-client mariadb-server-core python3-mysqldb qemu-system-x86 restic rsync
-    ruby-nokogiri ruby-sqlite3 tcpdump)
+    ruby-mysql2 ruby-nokogiri ruby-sqlite3 tcpdump)
 
 log() { printf 'setup: %s\n' "$@" >&2; }
 has() { command -v "$1" >/dev/null; }
@@ -93,7 +94,7 @@ write_lock() {
     cp "$VENV/lock" "$LOCK"
 }
 
-# install_from_conda_forge PACKAGE EXECUTABLE. Needs no root, and uses no other channel.
+# install_from_conda_forge PACKAGE EXECUTABLE [VERSION]. Needs no root, and uses no other channel.
 install_from_conda_forge() {
     local conda prefix
     conda=$(type -P micromamba || type -P mamba || type -P conda) || return 1
@@ -101,7 +102,7 @@ install_from_conda_forge() {
     log "installing $1 from conda-forge into $TOOLS"
     rm -rf "$prefix"
     "$conda" create --yes --quiet --prefix "$prefix" --override-channels --channel conda-forge \
-        "$1" >&2 || return 1
+        "$1${3:+=$3}" >&2 || return 1
     mkdir -p "$TOOLS/bin"
     ln -sf "../$1/bin/$2" "$TOOLS/bin/$2"
 }
@@ -153,8 +154,9 @@ PYTHON
     esac
     case $purpose:$platform in
         bake:aws) packages+=(packer) ;;
-        bake:podman) packages+=(packer mmdebstrap) ;;
-        bake:*) packages+=(packer mmdebstrap "${CONTAINERS[@]}" "${DISKS[@]}" qemu-system-x86) ;;
+        bake:podman) packages+=(packer mmdebstrap debian-archive-keyring) ;;
+        bake:*) packages+=(packer mmdebstrap debian-archive-keyring
+            "${CONTAINERS[@]}" "${DISKS[@]}" qemu-system-x86) ;;
     esac
     [ "$restic" = False ] || packages+=(restic)
     # The tools may come from elsewhere, and onebaton names each one that it misses.
@@ -203,9 +205,13 @@ case ${1:-} in
         ;;
     tests) install_for_tests ;;
     runners) install_runners ;;
+    mysql)
+        [ -d "$TOOLS/mysql-server" ] || install_from_conda_forge mysql-server mysqld 8 ||
+            log "MySQL 8 needs micromamba: its tests will fail"
+        ;;
     clean) destroy_zones ;;
     *)
-        log "usage: setup.sh python [EXTRA] | lock | operator CONFIG [bake] | demo | tests | runners | clean"
+        log "usage: setup.sh python [EXTRA] | lock | operator CONFIG [bake] | demo | tests | runners | mysql | clean"
         exit 2
         ;;
 esac

@@ -66,9 +66,16 @@ def require_program(name: str, *, package: str) -> str:
     if found is None:
         raise UnavailableError(
             f"the executable {name!r} was not found on PATH",
+            details=_describe_sudo_path(),
             resolution=f"Install {package}, then run the same command again.",
         )
     return found
+
+
+def _describe_sudo_path() -> list[str]:
+    if "SUDO_USER" not in os.environ:
+        return []
+    return [f"sudo does not keep your PATH; it is {os.environ.get('PATH', '')}"]
 
 
 def withhold(variable: str) -> None:
@@ -187,6 +194,23 @@ def pipe(
         yield handle
     finally:
         _end(process)
+
+
+@contextlib.contextmanager
+def cleaning_up(
+    argv: Sequence[str], *, timeout_s: float, env: Mapping[str, str] | None = None
+) -> Iterator[None]:
+    """Run a program when the block ends, or when this process is killed. Its failure is ignored.
+
+    The program waits for the end of its standard input, which only this process holds open.
+    """
+    wait_then_run = 'cat >/dev/null; exec "$@" >/dev/null 2>&1'
+    with pipe(["sh", "-c", wait_then_run, "sh", *argv], stdin=True, env=env) as waiting:
+        try:
+            yield
+        finally:
+            with contextlib.suppress(ProgramError):
+                waiting.finish(timeout_s=timeout_s, what=shlex.join(argv))
 
 
 def _start(

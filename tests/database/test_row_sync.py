@@ -236,7 +236,7 @@ def test_names_that_differ_in_a_trailing_blank_both_arrive(sqlite: Pair):
     sqlite.write("INSERT INTO user_pool (oid, name) VALUES (7, 'debian'), (8, 'debian ')")
     assert sqlite.sync() == 2
     assert sqlite.rows("SELECT oid FROM user_pool WHERE name LIKE 'debian%'") == [("7",), ("8",)]
-    assert f"\\t{COLLATION}\\t" in shell.text_of("node/seeding/look_before_seed.sh")
+    assert f"\\t{COLLATION}\\t" in shell.text_of("node/database/sqlite.sh")
 
 
 def test_with_a_change_log_only_changed_rows_are_read(tracked: Pair):

@@ -102,7 +102,12 @@ def test_the_repository_is_not_added_without_its_keys(machine):
         ("aws", "", ""),
         ("aws", "bake", "packer"),
         ("kvm", "", "libvirt-clients mtools dosfstools"),
-        ("podman", "bake", "packer mmdebstrap podman runc iptables containernetworking-plugins"),
+        (
+            "podman",
+            "bake",
+            "packer mmdebstrap debian-archive-keyring podman runc iptables "
+            "containernetworking-plugins",
+        ),
     ],
 )
 def test_operator_targets_install_only_for_the_platform(machine, platform, purpose, expected):

@@ -84,7 +84,6 @@ def write_settings(access: Access, release: Release, found: ZoneMachines, ssh: S
         "zone": zone,
         "network": dict(_NETWORK),
         "ssh": {"user": access.ssh_user, "port": access.ssh_port, "key": key},
-        "database": {"name": machine.settings.get("DB/DB_NAME", "opennebula")},
     }
     with writing(DIRECTORY):
         DIRECTORY.mkdir(parents=True, exist_ok=True)

@@ -8,34 +8,39 @@ from onebaton.model.facts import is_same_charset
 from onebaton.model.topology import REMOTE
 
 
-def _database_losses(machine: ForeignMachine) -> Iterator[str]:
-    server, charset = machine.database
-    encoding = machine.settings.get("DB/ENCODING", "")
-    if server and "mariadb" not in server.lower():
-        yield f"the database in MySQL ({server}): move it to MariaDB first"
+def find_database_obstacle(machine: ForeignMachine, *, is_solo: bool) -> tuple[str, str] | None:
+    """Why a rollout cannot take over the machine's database, and the remedy."""
+    settings, (server, charset) = machine.settings, machine.database
+    backend, encoding = settings.get("DB/BACKEND", "sqlite").lower(), settings.get("DB/ENCODING")
+    is_standalone = settings.get("FEDERATION/MODE", "STANDALONE").upper() == "STANDALONE"
+    obstacle = None
+    if backend == "sqlite":
+        if not (is_solo and is_standalone):
+            moved = "it" if is_standalone else "all zones"
+            remedy = f"move {moved} to MariaDB first (`onedb sqlite2mysql`)"
+            obstacle = "the database in SQLite", remedy
+    elif backend != "mysql":
+        obstacle = f"the database in {backend}", "only SQLite and MariaDB are supported"
+    elif remote := machine.topology.get(REMOTE):
+        obstacle = f"the database on {remote}", "every server needs a local MariaDB"
+    elif server and "mariadb" not in server.lower():
+        obstacle = f"the database in MySQL ({server})", "move it to MariaDB first"
     elif not charset:
-        yield "the database, to which root cannot log in: put its password into /root/.my.cnf"
+        remedy = "put its password into /root/.my.cnf"
+        obstacle = "the database, to which root cannot log in", remedy
     elif not is_same_charset(encoding or charset, charset):
-        yield f"DB/ENCODING {encoding} with a database in {charset}: convert the database first"
+        what = f"DB/ENCODING {encoding} with a database in {charset}"
+        obstacle = what, "convert the database first"
+    return obstacle
 
 
 def list_losses(found: ForeignZone) -> Iterator[str]:
     """What new nodes would not carry over, and what would block a rollout."""
-    settings = found.machine.settings
-    mode = settings.get("FEDERATION/MODE", "STANDALONE")
+    mode = found.machine.settings.get("FEDERATION/MODE", "STANDALONE")
     if mode.upper() not in ("STANDALONE", "MASTER", "SLAVE"):
         yield f"the federation (MODE {mode}): only a master or a slave is supported"
-    backend = settings.get("DB/BACKEND", "sqlite").lower()
-    if backend == "sqlite":
-        if found.solo is None or mode.upper() != "STANDALONE":
-            moved = "it" if mode.upper() == "STANDALONE" else "all zones"
-            yield f"the database in SQLite: move {moved} to MariaDB first (`onedb sqlite2mysql`)"
-    elif backend != "mysql":
-        yield f"the database in {backend}: only SQLite and MariaDB are supported"
-    elif server := found.machine.topology.get(REMOTE):
-        yield f"the database on {server}: every server needs a local MariaDB"
-    else:
-        yield from _database_losses(found.machine)
+    if obstacle := find_database_obstacle(found.machine, is_solo=found.solo is not None):
+        yield ": ".join(obstacle)
     for san in found.san_datastores:
         yield (
             f"the SAN of the datastore {san.subjects[0]}: {san.evidence}. {san.remedy} Or give new "

@@ -138,7 +138,7 @@ def _list_hosts(zone: Zone) -> list[SshTarget]:
 
 
 def read_zone_machines(access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporter) -> ZoneMachines:
-    """Raises an error unless a machine can be read, and onebaton supports all that were."""
+    """Raises an error unless a machine can be read, and onebaton supports the release."""
     zone = api.zone(access.endpoint)
     if api.raft_status(access.endpoint).state is RaftState.SOLO or not zone.servers:
         # A server without Raft is in no list, or in one that it ignores.
@@ -160,7 +160,9 @@ def read_zone_machines(access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporte
         )
     read = [host for host in hosts if host.name in machines]
     host = next((host for host in read if leader and host.name == leader.name), read[0])
-    _require_supported(machines)
+    for name, machine in machines.items():
+        if machine.version and version_key(machine.version) < version_key(OLDEST_RELEASE):
+            _refuse(too_old(name, machine.version))
     return ZoneMachines(zone, leader, machines, unread, host)
 
 
@@ -169,6 +171,7 @@ def survey_zone(
 ) -> ForeignZone:
     found = read_zone_machines(access, api, ssh, reporter)
     machines, host, machine = found.machines, found.host, found.machine
+    _require_raft_alone(machines)
     hosts, read = _list_hosts(found.zone), found.hosts
     database = machine.settings.get("DB/DB_NAME", "opennebula")
     vips = [str(vip.ip) for _, vip in vips_of(machine)]
@@ -213,10 +216,8 @@ def open_scanner(ssh: Ssh, hosts: Sequence[SshTarget], password: Secret) -> Secr
     return SecretScanner(lambda: secrets)
 
 
-def _require_supported(machines: Mapping[str, ForeignMachine]) -> None:
+def _require_raft_alone(machines: Mapping[str, ForeignMachine]) -> None:
     for name, machine in machines.items():
-        if machine.version and version_key(machine.version) < version_key(OLDEST_RELEASE):
-            _refuse(too_old(name, machine.version))
         # The draft stays valid when a remote database is moved, so that is only reported.
         others = {kind: detail for kind, detail in machine.topology.items() if kind != REMOTE}
         for finding in explain_topology(name, others):

@@ -122,7 +122,8 @@ def assess(
     """Report what a release would do to a zone's VMs, templates, services and hypervisors.
 
     The zone is only read, and needs no cluster.yaml. Both releases run on this machine, in a
-    container without a network. The exit status is 4 if a problem would block a rollout.
+    container without a network; that needs root, Packer and podman. The exit status is 4 if a
+    problem would block a rollout.
     """
     access = usecases.assess.Access(endpoint, user, password_file, ssh_user, ssh_port, ssh_key)
     release = usecases.assess.Release(version, repository, repository_login, repository_key, base)

@@ -13,6 +13,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
 
+from onebaton import process
 from onebaton.config.inventory import InventoryConfig
 from onebaton.config.repository import RepositoryConfig
 from onebaton.config.schema import ImageConfig
@@ -49,6 +50,8 @@ BUILD_TIMEOUT_S = 1800.0
 INSPECT_TIMEOUT_S = 60.0
 #: For the three attempts of ``first_start.sh``; `oned` usually needs about 5 s.
 START_TIMEOUT_S = 420.0
+#: The repository's login, in the build directory.
+LOGIN = "apt/auth.conf"
 
 #: Prefix of the lines in which ``inspect.sh`` and ``first_start.sh`` report facts.
 _FACT = "onebaton-fact "
@@ -127,15 +130,13 @@ class PackerBuilder:
         variables = dict(self.platform.variables(recipe, tag))
         if is_local(self._repository):
             variables["package_folder"] = str(local_directory(self._repository))
-        self._stage(directory, recipe, files, packer)
         template = Template(packer, directory, variables)
-        try:
+        remove_login = ["rm", "-f", str(directory / LOGIN)]
+        with process.cleaning_up(remove_login, timeout_s=30), self.platform.clearing(tag):
+            self._stage(directory, recipe, files, packer)
             template.validate()
             self.platform.prepare()
             artifact = template.build(self.reporter, timeout_s=BUILD_TIMEOUT_S)
-        finally:
-            (directory / "apt" / "auth.conf").unlink(missing_ok=True)
-            self.platform.clear(tag)
         name, digest = self.platform.built(artifact, tag)
         return Image(
             name=name,
@@ -194,7 +195,7 @@ class PackerBuilder:
             path.write_bytes(content)
         login = render_auth_conf(self._repository)
         if login is not None:
-            path = directory / "apt" / "auth.conf"
+            path = directory / LOGIN
             path.touch(mode=0o600)
             path.write_text(login, "utf-8")
 

@@ -10,6 +10,7 @@ import re
 import shlex
 from collections import Counter
 from collections.abc import Mapping
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
@@ -275,8 +276,8 @@ class PlatformBuild(Protocol):
     def prepare(self) -> None:
         """Fetch or build a missing base, and clean up after a killed bake."""
 
-    def clear(self, tag: str) -> None:
-        """Remove the leftovers of a killed Packer, if any."""
+    def clearing(self, tag: str) -> AbstractContextManager[None]:
+        """Remove the leftovers of a killed Packer, if any, when the block ends."""
 
     def built(self, artifact: str, tag: str) -> tuple[str, str]:
         """Return name and digest of the manifest's artifact; StepFailedError if it is missing."""

@@ -56,7 +56,8 @@ def resolve(
         and a colon. A password that itself begins like that has to be written so.
     """
     place, text = _read(source, key, reporter, aws or SecretsConfig())
-    secret = text.removeprefix("\N{BYTE ORDER MARK}")
+    # Existing backups are encrypted with the password as it is written.
+    secret = text if key == "backup.password" else text.removeprefix("\N{BYTE ORDER MARK}")
     if not whole:
         secret = secret.partition("\n")[0].strip()
         if "\0" in secret:

@@ -6,7 +6,9 @@ from functools import partial
 from urllib.parse import urlsplit
 
 from onebaton.adoption.assessed import DIRECTORY, Release, write_settings
-from onebaton.adoption.survey import Access, ZoneMachines, read_zone_machines
+from onebaton.adoption.losses import find_database_obstacle
+from onebaton.adoption.option_names import name_options, naming_options
+from onebaton.adoption.survey import Access, ZoneMachines, read_zone_machines, vips_of
 from onebaton.config.schema import SshConfig
 from onebaton.config.types import SecretSource
 from onebaton.context import Context
@@ -17,19 +19,24 @@ from onebaton.health.hypervisor_checks import judge_hypervisors
 from onebaton.model.finding import Finding, Verdict
 from onebaton.model.image import Image
 from onebaton.model.node import SshTarget
+from onebaton.model.topology import REMOTE, explain_topology
 from onebaton.model.world import Health, Member
 from onebaton.model.zone import SOLO_ID, Server
 from onebaton.node.access.names import ServerNames
 from onebaton.node.access.ssh import Ssh
 from onebaton.node.config import hardware
+from onebaton.node.config.configuration import Edited
+from onebaton.node.config.edits import read_edits
 from onebaton.node.config.inherit import NodeSources
 from onebaton.node.config.overlay.model import Overlay
-from onebaton.node.database.mariadb import SLOWEST_BYTES_S
+from onebaton.node.seeding.as_oned import OnedDatabase
+from onebaton.node.seeding.seed_pipes import SeedByPipes
 from onebaton.options import Options
 from onebaton.platform.podman.images import Podman
 from onebaton.platform.podman.offline import boot_offline
 from onebaton.ports import Reporter
 from onebaton.report.console import open_reporter
+from onebaton.report.phases import PhaseReporter
 from onebaton.state.secrets import resolve
 from onebaton.usecases.adopt import check_access, require_bakeable
 from onebaton.usecases.bake import bake
@@ -42,18 +49,38 @@ __all__ = ["Access", "Release"]
 _NO_MOUNTS = "/etc/fstab"
 
 
+@dataclass(frozen=True, slots=True)
+class _Production:
+    """What is read of the zone before the bake, so that whatever is unreadable shows at once."""
+
+    found: ZoneMachines
+    database: OnedDatabase
+    edited: Edited
+    options: Options
+
+
 def assess(access: Access, release: Release, *, plain: bool | None) -> AssessmentView:
     """Production is only read. The new release runs in a container on this machine."""
     require_bakeable(release.version)
     access = check_access(access)
-    with open_reporter(plain=plain) as reporter:
-        names = ServerNames(_ssh_settings(access), urlsplit(access.endpoint).hostname or "")
-        found, options = _read_zone(access, release, names, reporter)
-        with Context(options, reporter, lambda _question, _word: None) as context:
-            context.server_names = names
+    with open_reporter(plain=plain) as console, naming_options():
+        reporter = PhaseReporter(console, reword=name_options)
+        host = urlsplit(access.endpoint).hostname or ""
+        names = ServerNames(_ssh_settings(access), host)
+        reporter.begin(f"reading the zone at {host}; nothing is changed there", "read-only")
+        production = _read_zone(access, release, names, reporter)
+        found = production.found
+        with Context(production.options, reporter, lambda _question, _word: None) as context:
+            context.server_names, version = names, context.config.image.version
+            reporter.begin(f"baking an image of {version} on this machine", "in the new image")
             image = bake(context, force=False)
-            rows, trials = _try_release(context, found, image)
-            findings = _examine_cloud(context, access, found)
+            reporter.begin(
+                f"trying {version} on a copy of the zone, in a container without a network",
+                "in the container",
+            )
+            rows, trials = _try_release(context, production, image)
+            reporter.begin("reading the hypervisors, and searching for known faults", "read-only")
+            findings = (*_find_obstacles(found), *_examine_cloud(context, access, found))
             rows += [_describe(one) for one in findings if one.verdict is not Verdict.OK]
     return AssessmentView(
         zone_name=found.zone.name,
@@ -82,14 +109,18 @@ def _open_ssh(settings: SshConfig, names: ServerNames, proxies: dict[str, str]) 
 
 def _read_zone(
     access: Access, release: Release, names: ServerNames, reporter: Reporter
-) -> tuple[ZoneMachines, Options]:
+) -> _Production:
     source = SecretSource(file=access.password_file)
-    session = session_of(access.user, resolve(source, key="--password-file", reporter=reporter))
+    password = resolve(source, key="--password-file", reporter=reporter, user=access.user)
+    session = session_of(access.user, password)
     zone_id = OneZone(session).settings(access.endpoint).zone_id
     api = OneZone(session, zone_id=zone_id, resolve=names.resolve)
     with _open_ssh(_ssh_settings(access), names, {}) as ssh:
         found = read_zone_machines(access, api, ssh, reporter)
-        return found, Options(write_settings(access, release, found, ssh))
+        server, vips = found.least_busy, [str(vip.ip) for _, vip in vips_of(found.machine)]
+        database, edited = OnedDatabase.check(ssh, server), read_edits(ssh, server, vips)
+        options = Options(write_settings(access, release, found, ssh))
+        return _Production(found, database, edited, options)
 
 
 @dataclass
@@ -101,17 +132,17 @@ class _Sources(NodeSources):
 
 
 def _try_release(
-    context: Context, found: ZoneMachines, image: Image
+    context: Context, production: _Production, image: Image
 ) -> tuple[list[AssessmentRow], WorkloadsView]:
     """The node takes the release's new defaults, so that the report shows what they would do."""
-    config, server = context.config, found.least_busy
-    key = config.ssh.key.with_name(f"{config.ssh.key.name}.pub").read_text().strip()
+    config, server = context.config, production.database.server
+    key = config.ssh.public_key
     podman = Podman(config.local_directory / "podman")
-    context.reporter.progress(f"starting {image.short} in a container without a network")
+    context.reporter.progress(f"starting {image.short}")
     with boot_offline(podman, image.name, cluster=config.zone.name, key=key) as offline:
         node, proxies = offline.host, {offline.host.address: offline.proxy}
         context.ssh = context.enter_context(_open_ssh(config.ssh, context.server_names, proxies))
-        defaults = hardware.list_new_defaults(context.inspector.read_edited(server), image.version)
+        defaults = hardware.list_new_defaults(production.edited, image.version)
         frontends = replace(context.frontends, sources=_Sources(hardware.take(defaults)))
         frontends.wait_ready(node, timeout_s=config.timeouts.boot_s)
         context.reporter.progress(f"copying the configuration and the database of {server.name}")
@@ -127,10 +158,8 @@ def _try_release(
                     raise
                 accepted.update(error.losses)
                 rows.append(_describe_refusal(error))
-        size = frontends.facts(server).database_bytes
-        frontends.database.seed(
-            server, [node], timeout_s=config.timeouts.seed_s + size / SLOWEST_BYTES_S
-        )
+        pipes = SeedByPipes(context.ssh, context.reporter)
+        production.database.copy(pipes, node, config.database.name)
         timeout_ms = config.oned.election_timeout_ms
         frontends.configuration.configure(node, server_id=SOLO_ID, election_timeout_ms=timeout_ms)
         trials = context.try_workloads(server, node, config.database.name, ())
@@ -138,13 +167,27 @@ def _try_release(
     return [*(_describe_effect(row, defaults) for row in trials.effects), *rows], trials
 
 
+def _find_obstacles(found: ZoneMachines) -> Iterator[Finding]:
+    """What ``assess`` can read, but a rollout cannot take over."""
+    name, machine = found.host.name, found.machine
+    yield from explain_topology(name, machine.topology)
+    obstacle = find_database_obstacle(machine, is_solo=found.is_solo)
+    if obstacle is not None and REMOTE not in machine.topology:
+        what, remedy = obstacle
+        yield Finding(
+            "database",
+            f"a rollout cannot take over {what}",
+            f"{name} uses that database",
+            f"{remedy[0].upper()}{remedy[1:]}.",
+        )
+
+
 def _examine_cloud(context: Context, access: Access, found: ZoneMachines) -> Iterator[Finding]:
     """The doctor's findings about hypervisors, drivers and the release's known faults."""
     running, target = found.machine.version, context.config.image.version
     server = Server(SOLO_ID, found.host.name, context.endpoint(found.host.address))
     server = server if found.leader is not None else replace(server, endpoint=access.endpoint)
-    leader = Member(server, Health.HEALTHY, facts=context.frontends.facts(found.host))
-    context.reporter.progress("examining the hypervisors, and searching for known faults")
+    leader = Member(server, Health.HEALTHY)
     yield from judge_hypervisors(context.cloud.survey(leader, log_in=True), target, running=running)
     impacts = search_faults(
         partial(context.cloud.read_pool, leader), running=running, target=target

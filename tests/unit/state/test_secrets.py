@@ -138,3 +138,9 @@ def test_a_copy_of_one_auth_without_a_password_is_empty(file):
     file.write_text("oneadmin:\n")
     with pytest.raises(ConfigError, match="is empty"):
         resolve(SecretSource(file=file), key=KEY, reporter=ListReporter(), user="oneadmin")
+
+
+def test_the_password_of_backups_keeps_its_byte_order_mark(file):
+    file.write_text("hunter2\n", "utf-8-sig")
+    found = resolve(SecretSource(file=file), key="backup.password", reporter=ListReporter())
+    assert found == Secret("\ufeffhunter2")

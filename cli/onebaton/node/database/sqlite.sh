@@ -13,6 +13,10 @@ uses_sqlite() {
   [[ ! ${settings,,} =~ backend\ ?=\ ?\"?(mysql|postgresql) ]]
 }
 
+# Print the character set, the collation and the size of a copy in MariaDB. As in SQLite, names that
+# differ only in case or in trailing blanks are different there.
+describe_sqlite() { printf 'utf8mb4\tutf8mb4_nopad_bin\t%d\n' "$(stat -L -c %s "$sqlite_file")"; }
+
 # sqlite MODE [SECONDS]: run sqlite.rb.
 sqlite() {
   local program

@@ -9,8 +9,7 @@ for name in zstd curl openssl; do
   command -v "$name" >/dev/null || echo "no $name"
 done
 if [ -n "$source_database" ] && uses_sqlite; then
-  # As in SQLite, names that differ only in case or in trailing blanks are different.
-  printf 'utf8mb4\tutf8mb4_nopad_bin\t%d\n' "$(stat -L -c %s $sqlite_file)"
+  describe_sqlite
 elif [ -n "$source_database" ]; then
   sql information_schema -e "SELECT default_character_set_name, default_collation_name,
     (SELECT COALESCE(SUM(data_length + index_length), 0) FROM information_schema.tables

@@ -147,7 +147,7 @@ def wait_for_target(name: str, pipe: Pipe, deadline: float) -> str | None:
     except ProgramError as error:
         return reason(error)
     except OnebatonError as error:
-        return error.message
+        return "; ".join([error.message, *redact("\n".join(error.details))])
     return None
 
 

@@ -179,7 +179,7 @@ class PartLoader:
             if part:
                 _send(self.pipe, b"end\n")
         except OnebatonError as error:
-            self.problem = error.message
+            self.problem = error.summary
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,6 +7,7 @@ interrupted one.
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
@@ -263,11 +264,15 @@ class AwsBuild:
         for instance in left:
             self._delete_packer_resources(instance)
 
-    def clear(self, tag: str) -> None:  # noqa: ARG002 - one bake of a cluster at a time
+    @contextlib.contextmanager
+    def clearing(self, tag: str) -> Iterator[None]:  # noqa: ARG002 - one bake of a cluster at a time
         try:
-            self.prepare()
-        except OnebatonError as error:
-            self._reporter.warn(f"cannot remove the bake's leftovers on AWS: {error.message}")
+            yield
+        finally:
+            try:
+                self.prepare()
+            except OnebatonError as error:
+                self._reporter.warn(f"cannot remove the bake's leftovers on AWS: {error.message}")
 
     def built(self, artifact: str, tag: str) -> tuple[str, str]:
         """Check that EC2 has the AMI that the manifest names as ``region:ami-…``."""

@@ -41,7 +41,7 @@ from onebaton.process import Completed
 
 APPLY_TIMEOUT_S = 900.0
 BOOT_TIMEOUT_S = 120.0
-#: podman itself stops and removes a trial's container after this time, in case onebaton was killed.
+#: podman itself stops and removes a trial's container after this time, if nothing else has.
 LIFETIME_S = 1800
 
 ROUTES = Path("/proc/net/route")
@@ -164,7 +164,7 @@ def boot_container(
 ) -> Iterator[PodmanTrial]:
     """Run a temporary trial container without a network; ``memory_mib`` 0 means unlimited."""
     name = f"onebaton-trial-{secrets.token_hex(4)}"
-    try:
+    with podman.removing(name):
         podman.run(
             [
                 *("run", "--detach", "--rm", "--pull", "never", "--name", name),
@@ -177,8 +177,6 @@ def boot_container(
             what=f"booting {image} for a trial",
         )
         yield PodmanTrial(podman, name)
-    finally:
-        podman.remove(name, check=False)
 
 
 @dataclass(kw_only=True, eq=False)

@@ -15,6 +15,7 @@ import shutil
 import tempfile
 import tomllib
 from collections.abc import Mapping, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
@@ -53,6 +54,7 @@ IMAGE_REPOSITORY = "localhost/onebaton/opennebula"
 DEBIAN_KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
 #: What apt prints for a signature by an unknown key, with gpgv and with sqv.
 _UNKNOWN_KEY = re.compile(r"NO_PUBKEY|Missing key")
+_REMOVE = ("rm", "--force", "--ignore", "--volumes", "--time", "0")
 _SUITE = re.compile(r"[a-z][a-z0-9-]*")
 #: Remove what mmdebstrap copied from this machine, and host keys that all nodes would share.
 _HOOKS = (
@@ -70,11 +72,16 @@ class Podman:
     def remove(self, container: str, *, check: bool = True) -> None:
         """Remove a container with its volumes; no error if it does not exist."""
         self.run(
-            ["rm", "--force", "--ignore", "--volumes", "--time", "0", container],
+            [*_REMOVE, container],
             timeout_s=CHANGE_TIMEOUT_S,
             check=check,
             what=f"removing container {container}",
         )
+
+    def removing(self, container: str) -> AbstractContextManager[None]:
+        """Remove a container when the block ends, or when onebaton is killed."""
+        argv = [self.program, *_REMOVE, container]
+        return process.cleaning_up(argv, timeout_s=CHANGE_TIMEOUT_S, env=self.env)
 
     @cached_property
     def program(self) -> str:
@@ -294,9 +301,9 @@ class PodmanBuild:
                 "which downloads from Debian. Without internet access, see docs/offline.md.",
             )
 
-    def clear(self, tag: str) -> None:
-        """Remove the container; Packer does this itself unless it was killed."""
-        self.podman.remove(f"onebaton-bake-{tag}", check=False)
+    def clearing(self, tag: str) -> AbstractContextManager[None]:
+        """Remove the container, which may hold the repository's login."""
+        return self.podman.removing(f"onebaton-bake-{tag}")
 
     def built(self, artifact: str, tag: str) -> tuple[str, str]:  # noqa: ARG002 - the tag is its name
         name = f"{IMAGE_REPOSITORY}:{tag}"

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from onebaton.errors import StepFailedError
 from onebaton.model.node import SshTarget
 from onebaton.platform.podman.adapter import BOOT_TIMEOUT_S, boot_container
-from onebaton.platform.podman.images import Podman
+from onebaton.platform.podman.images import CHANGE_TIMEOUT_S, Podman
 
-#: If onebaton is killed, podman removes the container and its copy of the zone after this time.
+#: The longest time that the container, with its copy of the zone, can run.
 LIFETIME_S = 6 * 3600
 #: It only identifies the node to ssh. No packet leaves this machine for it.
 ADDRESS = "127.18.0.11"
@@ -35,6 +35,9 @@ class OfflineNode:
 @contextlib.contextmanager
 def boot_offline(podman: Podman, image: str, *, cluster: str, key: str) -> Iterator[OfflineNode]:
     """Run an image for the block; the owner of the public ``key`` can log in as root."""
+    # After a crash of this machine, nothing has removed the container of that run.
+    own = f"--filter=label=onebaton.trial={cluster}"
+    podman.run(["container", "prune", "--force", own], timeout_s=CHANGE_TIMEOUT_S)
     with boot_container(podman, image, cluster=cluster, lifetime_s=LIFETIME_S) as container:
         script = _ADMIT.format(key=shlex.quote(key))
         status, output = container.run(script, timeout_s=BOOT_TIMEOUT_S)
