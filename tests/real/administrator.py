@@ -60,11 +60,15 @@ class Administrator:
             self.record(argv, outcome, status=outcome.status)
 
     def assess(self, version: str, *options: str, status: int) -> Outcome:
-        """In the lab's directory, with the lab's packages."""
-        repository = str(self.packages.repository(version)["url"])
-        argv = self._address("assess", "--version", version, "--repository", repository, *options)
+        """In the lab's directory."""
+        argv = self.assess_command(version, *options)
         outcome = run(argv, cwd=self.estate.folder, timeout_s=COMMAND_TIMEOUT_S)
         return self.record(argv, outcome, status=status)
+
+    def assess_command(self, version: str, *options: str) -> list[str]:
+        """With the lab's packages, unless the options name others."""
+        repository = str(self.packages.repository(version)["url"])
+        return self._address("assess", "--version", version, "--repository", repository, *options)
 
     def adopt_command(self, *options: str) -> list[str]:
         return self._address("adopt", "--out", str(self.config), "--force", *options)

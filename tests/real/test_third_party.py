@@ -5,16 +5,16 @@ Each test starts from the result of the previous one.
 
 import json
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 from tests.bench.bench_release import PlainEstate, export
-from tests.e2e.mirror import Mirror, serve_mirror
+from tests.e2e.mirror import Mirror
 from tests.real.administrator import CHANGES, REFUSED, Administrator
 from tests.real.estate import FRONT_ENDS, HAND_BUILT, Estate
 from tests.real.hand_built import SHARED, configure_zone, start_machines
 from tests.real.lab import LOGS, built_estate
-from tests.real.packages import FIRST, LATEST, Packages
+from tests.real.mirror import mirror_of
+from tests.real.packages import LATEST, Packages
 from tests.real.zone import Zone
 
 pytestmark = pytest.mark.timeout(3600)
@@ -23,7 +23,6 @@ NEWER, SERIES = "7.4.1", "7.4/Debian/12"
 LIBRARY, SUDOERS = "/usr/lib/one/ruby/acme_driver.rb", "/etc/sudoers.d/opennebula"
 #: The first test leaves a node of another image in generation a.
 NEW = "b"
-KEY = "/etc/apt/keyrings/opennebula.asc"
 
 
 def build(estate: Estate, packages: Packages) -> None:
@@ -44,15 +43,7 @@ def estate(packages: Packages) -> Iterator[Estate]:
 
 @pytest.fixture(scope="module")
 def mirror(estate: Estate, packages: Packages) -> Iterator[Mirror]:
-    with serve_mirror(f"{estate.net}.1") as served:
-        for directory, release in (("6.10", FIRST), ("7.4", LATEST), (LATEST, LATEST)):
-            served.publish(f"{directory}/Debian/12", release, Path(packages.location))
-        source = f"deb [signed-by={KEY}] {served.url}/6.10/Debian/12 stable opennebula"
-        script = f"echo '{served.sign()}' > {KEY}; "
-        script += f"echo '{source}' > /etc/apt/sources.list.d/opennebula.list; apt-get update"
-        for address in (*estate.addresses(HAND_BUILT), estate.hypervisor):
-            estate.sh(address, script)
-        (estate.folder / "opennebula.asc").unlink(missing_ok=True)
+    with mirror_of(estate, packages) as served:
         yield served
 
 
