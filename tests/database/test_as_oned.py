@@ -45,7 +45,7 @@ def server(tmp_path_factory) -> Iterator[LocalDatabase]:
             f"""CREATE DATABASE copy; CREATE DATABASE `one-prod` CHARACTER SET utf8mb4;
             DELETE FROM user WHERE user = ''; FLUSH PRIVILEGES;
             GRANT SELECT ON `one-prod`.* TO one@localhost IDENTIFIED BY '{PASSWORD}';
-            GRANT SELECT ON copy.* TO one@localhost""",
+            GRANT SELECT ON copy.* TO one@localhost""",  # noqa: S608
             what="preparing",
         )
         LocalDatabase(socket, "one-prod", "server").rows(SCHEMA + ROWS, what="filling")
