@@ -80,6 +80,6 @@ fi
 sql "$database" -e "$clear_marks"
 read -r last applied term _ < <(sql "$database" -e "$position")
 printf '{"source": %s, "seeded_at": "%s", "last_index": %s, "last_applied": %s, "term": %s}\n' \
-  "$origin" "$(date -u +%FT%TZ)" "$last" "$applied" "$term" > "$note.new"
+  "$origin" "$(date -u +%FT%T.%NZ)" "$last" "$applied" "$term" > "$note.new"
 mv "$note.new" "$note"
 accepted=yes
