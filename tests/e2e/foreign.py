@@ -150,7 +150,7 @@ def foreign_zone(lab: Lab, version: str) -> Iterator[ForeignZone]:
                     *("run", "--detach", "--name", f"harbour-{machine}", "--hostname", machine),
                     *("--systemd=always", "--network", network, "--ip", zone.address(machine)),
                     *("--volume", f"{storage}:/mnt/storage"),
-                    *("--cap-add", "NET_ADMIN,NET_RAW", image, "/sbin/init"),
+                    *("--cap-add", "AUDIT_CONTROL,NET_ADMIN,NET_RAW", image, "/sbin/init"),
                 ],
                 timeout_s=60,
             )

@@ -31,8 +31,6 @@ INTERRUPTED = 130
 ROOT = Path(__file__).resolve().parents[2]
 #: Baked into images of real packages, so that no test contacts the internet.
 NO_MARKETPLACES = ROOT / "tests" / "real" / "scripts" / "disable_marketplaces.sh"
-#: The lab's own machines are containers too.
-ALLOW_LOGINS = ROOT / "packer/platforms/podman/provision/83-logins.sh"
 #: STATE of ``one.zone.raftstatus``.
 LEADER, FOLLOWER = 3, 2
 

@@ -1,4 +1,8 @@
-"""Gives this process what it has when a person has logged in, and has become root with sudo."""
+"""Gives this process what it has when a person has logged in, and has become root with sudo.
+
+Containers inherit the login uid. Those that stand for real machines get the capability
+AUDIT_CONTROL, so that their sshd can change it. onebaton's own nodes do not have that.
+"""
 
 import contextlib
 import os

@@ -33,6 +33,7 @@ def as_podman_host(address: str) -> list[str]:
     boot = "/boot/podman-host"
     return [
         *("--cap-add", "SYS_ADMIN,SYS_PTRACE,NET_ADMIN,NET_RAW,MKNOD,DAC_READ_SEARCH"),
+        *("--cap-add", "AUDIT_CONTROL"),
         *("--security-opt", "seccomp=unconfined", "--security-opt", "unmask=ALL"),
         *("--cgroupns=private", "--pids-limit=-1", "--volume", "/var/lib/containers"),
         *("--mac-address", f"02:42:{IPv4Address(address).packed.hex(':')}"),

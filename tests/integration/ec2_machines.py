@@ -144,7 +144,8 @@ class Machines:
         self.ask(
             *common,
             # A container may not rename itself, as an instance does. Its terminal is the console.
-            *("--tty", "--systemd=always", "--cap-add=NET_ADMIN,NET_RAW", f"--hostname={named}"),
+            *("--tty", "--systemd=always", f"--hostname={named}"),
+            "--cap-add=AUDIT_CONTROL,NET_ADMIN,NET_RAW",
             f"--volume={lab}:/etc/cloud/cloud.cfg.d/{lab.name}:ro",
             # In place of the data disk: a container has no block devices.
             "--volume=/var/lib/mysql",

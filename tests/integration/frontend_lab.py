@@ -14,7 +14,7 @@ from ipaddress import IPv4Address
 from pathlib import Path
 
 from tests.e2e.containers import run_in
-from tests.e2e.lab import ALLOW_LOGINS, ROOT, one_at_a_time, standin_repository
+from tests.e2e.lab import ROOT, one_at_a_time, standin_repository
 from tests.e2e.running import PATIENCE_S
 from tests.e2e.traffic import DeadlineTransport
 from tests.fakes.cluster_config import cluster_config
@@ -161,7 +161,8 @@ def front_ends(
                     *("--systemd=always", "--network", name, "--ip", host.address),
                     # Restarted, it keeps its hardware address, as a real machine does.
                     *("--mac-address", f"02:00:{IPv4Address(host.address).packed.hex(':')}"),
-                    *("--cap-add", "NET_ADMIN,NET_RAW,SYS_ADMIN", images[version], "/sbin/init"),
+                    *("--cap-add", "AUDIT_CONTROL,NET_ADMIN,NET_RAW,SYS_ADMIN"),
+                    *(images[version], "/sbin/init"),
                 ],
                 timeout_s=60,
             )
@@ -219,7 +220,7 @@ def found_zone(lab: Lab, host: SshTarget) -> None:
 def front_end_image(podman: Podman, version: str) -> str:
     """An image with the packages of a version, made once for each state of them."""
     name = IMAGE if version == VERSION else f"{IMAGE}-{version}"
-    install = INSTALL.replace("@VERSION@", version) + ALLOW_LOGINS.read_text()
+    install = INSTALL.replace("@VERSION@", version)
     build = PodmanBuild("mmdebstrap:bookworm", podman, CACHE, ListReporter())
     build.prepare()
     base = build.reference

@@ -21,7 +21,7 @@ HOST = Role(
     (SCRIPTS / "configure_libvirt.sh", SCRIPTS / "disable_services.sh"),
 )
 #: Arguments of ``podman run`` for a host whose machines have a network.
-WITH_TAP_DEVICES = ("--device", "/dev/net/tun", "--cap-add", "NET_ADMIN,NET_RAW")
+WITH_TAP_DEVICES = ("--device", "/dev/net/tun", "--cap-add", "AUDIT_CONTROL,NET_ADMIN,NET_RAW")
 #: virtiofsd makes namespaces, and nfs-ganesha opens files by their handles.
 WITH_FILE_SERVERS = (
     *("--cap-add", "SYS_ADMIN,DAC_READ_SEARCH,MKNOD"),

@@ -180,7 +180,8 @@ def add_machines(
             [
                 *("run", "--detach", "--name", f"{estate.name}-{machine}", "--hostname", machine),
                 *("--systemd=always", "--network", network, "--ip", address),
-                *("--cap-add", "NET_ADMIN,NET_RAW", *options, *own, *repository_mount(packages)),
+                *("--cap-add", "AUDIT_CONTROL,NET_ADMIN,NET_RAW"),
+                *(*options, *own, *repository_mount(packages)),
                 *(build_image(role, packages), "/sbin/init"),
             ],
             timeout_s=120,

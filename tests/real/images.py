@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.e2e.lab import ALLOW_LOGINS, ROOT
+from tests.e2e.lab import ROOT
 from tests.fakes.reporter import ListReporter
 from tests.real.packages import FIRST, FRONT_END_PACKAGES, HYPERVISOR_PACKAGES, KEY, Packages
 
@@ -78,8 +78,7 @@ def repository_mount(packages: Packages) -> list[str]:
 def build_image(role: Role, packages: Packages) -> str:
     """Return the name of a role's image, and build it unless it is cached."""
     base = PodmanBuild("mmdebstrap:bookworm", PODMAN, ROOT / ".cache", ListReporter())
-    files = (SCRIPTS / "install_packages.sh", ALLOW_LOGINS, *role.scripts)
-    scripts = [file.read_text() for file in files]
+    scripts = [file.read_text() for file in (SCRIPTS / "install_packages.sh", *role.scripts)]
     variables = installation(role.packages, packages, FIRST)
     inputs = repr((base.reference, scripts, variables, packages.release(FIRST)))
     repository = f"localhost/onebaton-real-{role.name}"

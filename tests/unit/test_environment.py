@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from tests.e2e.lab import ALLOW_LOGINS
+from tests.e2e.lab import ROOT
 from tests.e2e.running import run, wait_until
 
 from onebaton import process
@@ -47,7 +47,8 @@ def test_a_remote_script_does_not_inherit_the_umask_or_the_home_of_its_login():
 def test_sshd_and_cron_do_not_need_to_set_the_login_uid(tmp_path: Path):
     rules = "session    required     pam_loginuid.so\nsession    required     pam_limits.so\n"
     (tmp_path / "cron").write_text(rules)
-    script = ALLOW_LOGINS.read_text().replace("/etc/pam.d", str(tmp_path))
+    file = ROOT / "packer/platforms/podman/provision/83-logins.sh"
+    script = file.read_text().replace("/etc/pam.d", str(tmp_path))
     process.run(["sh", "-c", script], timeout_s=60)
     assert (tmp_path / "cron").read_text() == rules.replace("required", "optional", 1)
 

@@ -11,7 +11,7 @@ printf '%s' "$USER_DATA" >"$seed/user-data"
 printf '%s' "$NETWORK_DATA" >"$seed/network-config"
 
 podman create --replace --pull never --name "$NODE" --hostname "$NODE" \
-    --network "$CLUSTER" --ip "${ADDRESS%/*}" --systemd always --cap-add NET_ADMIN,NET_RAW \
+    --network "$CLUSTER" --ip "${ADDRESS%/*}" --systemd always --cap-add AUDIT_CONTROL,NET_ADMIN,NET_RAW \
     --label "onebaton.cluster=$CLUSTER" --label "instance=$INSTANCE" "$IMAGE" /sbin/init
 podman cp "$files/cloud" "$NODE:/var/lib/"
 podman start "$NODE"
