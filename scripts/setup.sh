@@ -180,7 +180,8 @@ install_runners() {
     has gitlab-ci-local && return 0
     if has npm; then
         install_packages rsync
-        npm install --silent --ignore-scripts --global --prefix "$TOOLS" gitlab-ci-local@4.63.0
+        npm install --loglevel error --ignore-scripts --global --prefix "$TOOLS" \
+            gitlab-ci-local@4.63.0
     else
         log "gitlab-ci-local needs npm and Node.js 20: its tests will be skipped"
     fi
