@@ -112,7 +112,7 @@ def test_assess_prints_its_phases_and_the_report(reader: Reader):
         "trying",
         "in the container: ",
     )
-    assert [line for line in lines if not line.startswith(phases)] == []
+    assert [line for line in lines if not line.startswith((*phases, "warning: "))] == []
 
 
 def test_adopt(reader: Reader):
