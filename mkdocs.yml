@@ -60,6 +60,7 @@ nav:
   - Operate:
       - Emergencies: emergencies.md
       - Troubleshooting: troubleshooting.md
+      - The supervisor: supervisor.md
       - Doctor and drift: health.md
       - Day-two operations: day-two.md
       - One run at a time: locking.md

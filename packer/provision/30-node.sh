@@ -12,8 +12,8 @@ find . -type f | while read -r file; do
 done
 cd /
 
-systemctl enable onebaton-host-keys.service onebaton-first-boot.service onebaton-election.service
-systemctl enable onebaton-disk.service onebaton-hide-disks.service ssh.service mariadb.service
+systemctl enable onebaton-host-keys.service onebaton-first-boot.service onebaton-supervisor.service
+systemctl enable ssh.service mariadb.service
 # A node gets its server id, secrets and database first; then its oned is started.
 systemctl disable opennebula.service
 # The vip hook starts these on the leader, but only where they are enabled; none starts before

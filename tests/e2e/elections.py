@@ -9,6 +9,7 @@ from tests.e2e.running import PATIENCE_S, wait_until
 from tests.faults.faults import partition
 
 from onebaton.model.secret import Secret
+from onebaton.supervisor.firewall import TABLE
 from onebaton.zone.api import OneZone
 
 #: Shorter than a candidate waits for a lost machine, and longer than a tick of its timer.
@@ -38,15 +39,15 @@ def provoke_outbidding(lab: Lab, *, timeout_s: float = PATIENCE_S) -> float:
 
 
 def require_guarded_election(lab: Lab, servers: list[str]) -> None:
-    """The nodes' guard ends that election, and leaves no rule behind."""
+    """The supervisors end that election, and leave no rule behind."""
 
     def on_all(script: str) -> str:
         return "".join(lab.sh(address, script) for address in servers)
 
     since = int(time.time())
     provoke_outbidding(lab)
-    assert "no answer from" in on_all(f"journalctl -u onebaton-election --since @{since}")
-    wait_until("the rules' removal", lambda: "onebaton_election" not in on_all("nft list tables"))
+    assert "blocking Raft's calls" in on_all(f"journalctl -u onebaton-supervisor --since @{since}")
+    wait_until("the rules' removal", lambda: "reject" not in on_all(f"nft list table {TABLE}"))
 
 
 def require_tcp_timeouts(lab: Lab, address: str) -> None:

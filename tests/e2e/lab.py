@@ -346,15 +346,7 @@ class Lab:
                 found.append(f"{len(lost)} acknowledged writes are not on {address}: {lost}")
             if vips := self.held_by(address):
                 holders[address] = vips
-            checksums[address] = self.sh(
-                address,
-                "mariadb -N opennebula -e \"SELECT GROUP_CONCAT(table_name SEPARATOR ', ') INTO @t "
-                "FROM information_schema.tables WHERE table_schema = 'opennebula' AND "
-                "table_name NOT IN ('logdb', 'db_versioning', 'local_db_versioning', "
-                "'system_attributes'); EXECUTE IMMEDIATE CONCAT('CHECKSUM TABLE ', @t); "
-                # Term and vote are each server's own.
-                "SELECT name, MD5(body) FROM system_attributes WHERE name <> 'RAFT_STATE'\"",
-            )
+            checksums[address] = self.read_checksums(address)
             term = self.sh(
                 address,
                 "mariadb -N opennebula -e \"SELECT ExtractValue(body, '//TERM') "
@@ -374,6 +366,18 @@ class Lab:
         if self.containers() != nodes:
             found.append(f"containers left: {self.containers()}")
         return found
+
+    def read_checksums(self, address: str) -> str:
+        """A line for each table that is the same on all servers."""
+        return self.sh(
+            address,
+            "mariadb -N opennebula -e \"SELECT GROUP_CONCAT(table_name SEPARATOR ', ') INTO @t "
+            "FROM information_schema.tables WHERE table_schema = 'opennebula' AND "
+            "table_name NOT IN ('logdb', 'db_versioning', 'local_db_versioning', "
+            "'system_attributes'); EXECUTE IMMEDIATE CONCAT('CHECKSUM TABLE ', @t); "
+            # Term and vote are each server's own.
+            "SELECT name, MD5(body) FROM system_attributes WHERE name <> 'RAFT_STATE'\"",
+        )
 
     def unapplied(self, address: str) -> int:
         """How many records of a server's log are not in its tables yet.

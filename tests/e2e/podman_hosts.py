@@ -16,7 +16,6 @@ from tests.real.images import PODMAN, Role, build_image
 from tests.real.packages import Packages
 
 HOST = Role("podman-host", ("podman", "runc"), ())
-HOSTS = {"host1": 51, "host2": 52}
 #: The hosts' mount of the shared storage, and where the lab provides that.
 SHARED, EXPORTS = "/mnt/shared", "/srv/exports"
 #: The directory of another podman for the hosts, with ``bin/podman``.
@@ -63,6 +62,8 @@ def switch_on(network: str, *hosts: str) -> None:
 class HostedLab(Lab):
     """The first host has a bridge, and the second a plain interface. onebaton uses sudo."""
 
+    host_count = 2
+
     @property
     def network(self) -> str:
         return f"{self.name}-hosts"
@@ -70,7 +71,8 @@ class HostedLab(Lab):
     @property
     def hosts(self) -> dict[str, str]:
         """The address of each host, by the name of its container."""
-        return {f"{self.name}-{name}": f"{self.net}.{number}" for name, number in HOSTS.items()}
+        numbers = range(1, self.host_count + 1)
+        return {f"{self.name}-host{number}": f"{self.net}.{50 + number}" for number in numbers}
 
     @property
     def platform(self) -> dict[str, object]:

@@ -1,4 +1,4 @@
-"""The one zone of ``make test``: a roll, a cut-over and a rollback, under writes to every pool.
+"""The one zone of ``make test``: faults, a roll, a cut-over and a rollback, all under writes.
 
 The commands run as under sudo. Each test starts from the result of the previous one.
 """
@@ -11,7 +11,10 @@ from tests.e2e.clients import Clients, clients, prove
 from tests.e2e.conftest import LATEST, NEW, OLD, lab_of, wait_whole
 from tests.e2e.lab import Lab
 from tests.e2e.login import logged_in
+from tests.e2e.renames import Renames
 from tests.e2e.running import run, wait_until
+from tests.e2e.unattended import require_survival
+from tests.faults.outages import cut_off
 
 pytestmark = pytest.mark.e2e
 
@@ -34,6 +37,31 @@ def run_under_writes(lab: Lab, *words: str) -> tuple[Clients, dict]:
         assert outcome.status == 0, outcome.err
         wait_until("each operation on each pool", lambda: not used.churn.unused())
     return used, json.loads(outcome.out)
+
+
+@pytest.fixture(scope="module")
+def renames(zone: Lab) -> Renames:
+    return Renames(zone, rows=800)
+
+
+def test_a_leader_that_was_cut_off_returns_with_every_write(zone: Lab, renames: Renames):
+    leader = zone.leader()
+    require_survival(zone, renames, lambda: cut_off(zone, leader, 12))
+    done = [row["text"] for row in zone.status()["supervisor_actions"]]
+    assert any(text.startswith("deleting the unapplied log records") for text in done), done
+
+
+def test_a_server_returns_after_its_database(zone: Lab, renames: Renames):
+    """Without a supervisor, so that ``oned`` ends by itself."""
+    leader = zone.leader()
+
+    def restart_mariadb() -> None:
+        zone.sh(leader, "systemctl stop onebaton-supervisor mariadb")
+        ended = "journalctl --quiet --unit opennebula --grep 'Deactivated successfully' || true"
+        wait_until("oned's exit with 0", lambda: zone.sh(leader, ended))
+        zone.sh(leader, "systemctl start mariadb onebaton-supervisor")
+
+    require_survival(zone, renames, restart_mariadb)
 
 
 def test_a_roll_loses_no_write(zone: Lab):

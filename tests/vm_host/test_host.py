@@ -101,7 +101,7 @@ def test_the_node_is_filtered_like_its_host(lab: VmLab):
 def test_an_upload_that_has_filled_the_disk_is_reported(lab: VmLab, context: Context):
     all_but_500_mib = "$(($(stat -f -c '%a * %S' /var/tmp) - 500 * 1048576))"
     lab.sh(lab.node, f"fallocate -l {all_but_500_mib} /var/tmp/upload")
-    alarms = "journalctl --quiet --priority crit --unit onebaton-disk"
+    alarms = "journalctl --quiet --priority crit --unit onebaton-supervisor"
     wait_until("the alarm", lambda: lab.sh(lab.node, alarms), interval_s=5)
     lab.sh(lab.node, "rm /var/tmp/upload")
     (examined,) = context.examiner.examine([context.platform.nodes()[0].host]).values()

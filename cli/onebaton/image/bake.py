@@ -65,6 +65,8 @@ _EXPECTED = {
     "enabled-ssh": ("ssh.service", "enabled"),
     "active-mariadb": ("mariadb.service", "active"),
     "enabled-mariadb": ("mariadb.service", "enabled"),
+    "active-onebaton-supervisor": ("onebaton-supervisor.service", "active"),
+    "enabled-onebaton-supervisor": ("onebaton-supervisor.service", "enabled"),
     "enabled-onebaton-first-boot": ("onebaton-first-boot.service", "enabled"),
     "result-onebaton-first-boot": ("the result of onebaton-first-boot.service", "success"),
     "enabled-onebaton-host-keys": ("onebaton-host-keys.service", "enabled"),

@@ -9,7 +9,7 @@ fact() { printf 'onebaton-fact %s %s\n' "$1" "$2"; }
 fact unit-load "$(systemctl show --property=LoadState --value opennebula.service)"
 fact unit-active "$(systemctl show --property=ActiveState --value opennebula.service)"
 fact unit-enabled "$(systemctl is-enabled opennebula.service 2>&1)"
-for unit in ssh mariadb; do
+for unit in ssh mariadb onebaton-supervisor; do
     fact "active-$unit" "$(systemctl is-active "$unit.service")"
     fact "enabled-$unit" "$(systemctl is-enabled "$unit.service" 2>&1)"
 done

@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from onebaton import supervisor
 from onebaton.config.distributions import Distribution, baseline
 from onebaton.config.repository import RepositoryConfig
 from onebaton.config.schema import ImageConfig
@@ -19,6 +20,7 @@ TEMPLATE = "node.pkr.hcl"
 #: Path of a local package repository during the bake.
 _REPOSITORY_INSIDE = "/opt/onebaton-bake/repository"
 _KEYS_INSIDE = "/etc/apt/keyrings"
+_SUPERVISOR_INSIDE = "files/usr/local/lib/onebaton/supervisor"
 #: Has a directory per platform, laid out like ``packer/`` itself.
 _PLATFORMS = "platforms"
 #: Platforms that share the VM images.
@@ -56,6 +58,8 @@ def ingredients(
         for path in sorted([*directory.glob("files/**/*"), *directory.glob("provision/**/*")]):
             if path.is_file():
                 files[path.relative_to(directory).as_posix()] = path.read_bytes()
+    for path in sorted(Path(supervisor.__file__).parent.glob("*.py")):
+        files[f"{_SUPERVISOR_INSIDE}/{path.name}"] = path.read_bytes()
     distribution = distribution or image.distribution_of(image.base)
     for scope in _scopes(platform):
         files |= {name: text.encode() for name, text in distribution.files.get(scope, {}).items()}

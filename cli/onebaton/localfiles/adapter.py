@@ -10,6 +10,7 @@ from onebaton.localfiles.streaming import Stream, Streaming, join_paths
 from onebaton.localfiles.usage import Move, Usage
 from onebaton.model.node import SshTarget
 from onebaton.node.access.answers import parse_or_raise
+from onebaton.supervisor.settings import HIDING_SCRIPT
 from onebaton.util.lists import grouped
 
 #: Timeout of a script that reads the names of all files, or the database's images.
@@ -22,8 +23,6 @@ OVERLAP_S = 600
 LOGS = "/var/log/one"
 #: The podman module's ``remove-node.sh`` looks for this file.
 RELEASED = "/var/lib/one/.onebaton-released"
-#: The image's ``onebaton-hide-disks.service`` runs this script.
-HIDING_SCRIPT = "/var/lib/onebaton/hide-disks"
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,8 @@
 # shellcheck shell=bash
-# Runs on a node every two seconds, and before its oned at a boot. If another server has taken over
-# from this one, users can change the disks there. So the node hides its own, and no VM boots them
-# after the next failover.
+# If another server has taken over from this one, users can change the disks there. So the node hides
+# its own, and no VM boots them after the next failover.
+#
+# The supervisor runs this script. An image without one runs it every two seconds, whoever leads.
 : "${vips:?}" "${port:?}"
 source ../node/access/connect.sh
 source directories.sh
@@ -27,6 +28,7 @@ held=$(ip -o address show to "$vip/32")
 ! pgrep -u oneadmin '^sshd' > /dev/null || exit 0
 can_connect 3 "$vip" "$port" 2>/dev/null || exit 0
 take_turn
-[ -e $may_have_led ] || exit 0
+# If this node was elected meanwhile, it has reached its own oned.
+[[ -z $(ip -o address show to "$vip/32") && -e $may_have_led ]] || exit 0
 for_each_directory hide_directory
 rm $may_have_led

@@ -82,6 +82,15 @@ class WaitingState(Enum):
     ABANDONED = "abandoned"
 
 
+class SupervisorState(Enum):
+    RUNNING = "running"
+    #: An operator has stopped it.
+    PAUSED = "paused"
+    FAILING = "failing"
+    #: An adopted machine, or a node of an earlier image.
+    MISSING = "missing"
+
+
 @dataclass(frozen=True, slots=True)
 class FrontEndFacts:
     """The state of a node's operating system and database.
@@ -108,6 +117,9 @@ class FrontEndFacts:
     :param parked_at: when an operator parked its server; ``None`` if it is not parked.
     :param cluster: name of the onebaton cluster that configured it; ``None`` if none did.
     :param service_ports: name and port of each service at the virtual IP, if it holds that.
+    :param down_services: the leader's units that do not run, if it holds the virtual IP.
+    :param supervisor: ``None`` in a prediction.
+    :param supervisor_actions: the time and the text of the latest ones.
     """
 
     oned_active: bool
@@ -135,6 +147,9 @@ class FrontEndFacts:
     local_directories: tuple[str, ...] = ()
     bound_objects: tuple[str, ...] = ()
     service_ports: tuple[tuple[str, int], ...] = ()
+    down_services: tuple[str, ...] = ()
+    supervisor: SupervisorState | None = None
+    supervisor_actions: tuple[tuple[float, str], ...] = ()
 
     @property
     def local_places(self) -> str:

@@ -15,8 +15,9 @@ from onebaton.model.federation import FederatedZone
 from onebaton.model.fields import NOT_IN_JSON
 from onebaton.model.image import short_name
 from onebaton.model.node import ClonePhase, Node
-from onebaton.model.world import Member, World
+from onebaton.model.world import Health, Member, World
 from onebaton.model.zone import Vip
+from onebaton.report.supervisors import ActionRow, describe_supervisors, list_actions, list_failing
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.progress import AT_REST, PendingChanges, find_unmasked_kept
 from onebaton.rollout.staging.progress import Waiting
@@ -32,6 +33,7 @@ class MemberRow:
 
     :param lag: records behind the leader.
     :param node: ``None`` if onebaton did not create the machine.
+    :param supervisor: ``running``, ``paused``, ``failing`` or ``missing``.
     """
 
     id: int
@@ -49,6 +51,7 @@ class MemberRow:
     generation: str | None
     image: str | None
     problem: str | None = None
+    supervisor: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,6 +88,7 @@ class StatusView:
     notes: tuple[str, ...] = ()
     federation: tuple[FederatedZone, ...] = ()
     operations: tuple[OperationRow, ...] = ()
+    supervisor_actions: tuple[ActionRow, ...] = ()
     unexamined: SkipJsonSchema[tuple[str, ...]] = field(default=(), metadata=NOT_IN_JSON)
 
 
@@ -158,6 +162,7 @@ def status_view(
         for node in world.nodes
     )
     notes = [label(itself, observed_at)] if itself is not None else []
+    notes += describe_supervisors(world)
     notes += kept_generation(world.last_cutover)
     if change := under_way.describe(world):
         notes.append(change)
@@ -185,6 +190,7 @@ def status_view(
         nodes=tuple(nodes),
         problems=tuple(_problems(world, revoked)),
         notes=tuple(notes),
+        supervisor_actions=list_actions(world, observed_at),
         unexamined=tuple(member.host.name for member in world.members if member.facts is None),
     )
 
@@ -199,6 +205,12 @@ def restorable(backup: LatestBackup) -> str:
 def _member_row(member: Member) -> MemberRow:
     raft, facts = member.raft, member.facts
     spec = member.node.spec if member.node is not None else None
+    health, problem = member.health, member.problem
+    # Only here: such a leader must not keep a rollout from replacing it.
+    if health is Health.HEALTHY and member.is_leader and facts is not None and facts.down_services:
+        units = " ".join(facts.down_services)
+        health = Health.UNHEALTHY
+        problem = f"it leads without its services: read `systemctl status {units}` there"
     return MemberRow(
         id=member.server.id,
         name=member.server.name,
@@ -207,14 +219,15 @@ def _member_row(member: Member) -> MemberRow:
         term=raft.term if raft is not None else None,
         log_index=raft.log_index if raft is not None else None,
         lag=member.lag,
-        health=member.health.value,
+        health=health.value,
         version=member.version,
         schema=str(facts.schema) if facts is not None and facts.schema is not None else None,
         holds_vip=facts.holds_vip if facts is not None else None,
         node=spec.name if spec is not None else None,
         generation=spec.generation if spec is not None else None,
         image=spec.image if spec is not None else None,
-        problem=member.problem,
+        problem=problem,
+        supervisor=facts.supervisor.value if facts is not None and facts.supervisor else None,
     )
 
 
@@ -280,6 +293,7 @@ def _problems(world: World, revoked: Mapping[str, str]) -> Iterator[str]:
         yield f"{host.name} may hold the virtual IP and cannot be examined: {why}"
     for name, found in find_unmasked_kept(world):
         yield f"{name} should be stopped and masked until the cut-over is final: {found}"
+    yield from list_failing(world)
     if not world.quorum.holds:
         yield f"servers: {world.quorum}"
     for node in world.nodes:

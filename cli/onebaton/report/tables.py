@@ -37,6 +37,7 @@ from onebaton.report.rehearsal import describe_rehearsal
 from onebaton.report.run import describe_run
 from onebaton.report.status import CloneRow, ClonesView, CloneView, StatusView
 from onebaton.report.wrapping import wrap
+from onebaton.templates import moment
 from onebaton.util.lists import grouped
 from onebaton.util.plural import plural
 from onebaton.views import (
@@ -192,6 +193,11 @@ def _status(view: StatusView) -> Parts:
             [(z.id, z.name, z.role, z.version, z.lag, z.endpoint) for z in view.federation],
             right=("id", "lag"),
             less=("endpoint",),
+        )
+    if view.supervisor_actions:
+        yield Columns(
+            ("UTC", "node", "supervisor's action"),
+            [(moment(row.at), row.node, row.text) for row in view.supervisor_actions],
         )
     yield from view.notes
 

@@ -77,7 +77,7 @@ class FakeDisks:
         self.taken.add(name)
         return images.pop(name) if name.isdecimal() else images[name]
 
-    # The nodes' unit onebaton-hide-disks
+    # What the nodes' supervisors do
 
     def boot(self, name: str) -> None:
         self.cluster.machines[name].may_have_led = True

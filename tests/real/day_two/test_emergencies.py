@@ -76,9 +76,12 @@ def test_a_failed_cut(repository: Repository, administrator: Administrator):
 
 
 def test_a_split_brain(repository: Repository):
+    """Without their supervisors, the nodes are like adopted machines."""
     site, estate = repository.site, repository.zone.estate
     former = estate.leader()
     names = {address: estate.name_of(address) for address in estate.addresses("a")}
+    for address in names:
+        estate.sh(address, "systemctl stop onebaton-supervisor")
     spread_logs(site)
     estate.sh(former, PARTITION.format(others=", ".join(names.keys() - {former})))
     estate.sh(former, UNACCEPTED_WRITE)
@@ -99,6 +102,8 @@ def test_a_split_brain(repository: Repository):
     clusters = estate.sh(former, "mariadb opennebula --execute 'SELECT name FROM cluster_pool'")
     assert "made-in-the-partition" in clusters
     assert "never-accepted" not in clusters
+    for address in names:
+        estate.sh(address, "systemctl start onebaton-supervisor")
     require_healthy(repository, "a")
     for name in STOPPED:
         site.complete(operations.resume(site, site.find("vm", name, -1)))

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import os
 import queue
+import signal
 import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -46,6 +48,8 @@ class Database:
         self._address = address
         self._idle: queue.LifoQueue[Any] = queue.LifoQueue()
         self._opened = 0
+        self.errors_limit = 0
+        self._errors = 0
         self._lock = threading.Lock()
 
     def create(self) -> None:
@@ -112,6 +116,18 @@ class Database:
             self._idle.put(connection)
 
     def _run(self, statements: Sequence[str]) -> tuple[Row, ...]:
+        """Ends the server after too many errors in a row (source: ``SqlDB::exec``)."""
+        try:
+            rows = self._run_twice(statements)
+        except DatabaseError:
+            self._errors += 1
+            if 0 < self.errors_limit < self._errors:
+                os.kill(os.getpid(), signal.SIGTERM)
+            raise
+        self._errors = 0
+        return rows
+
+    def _run_twice(self, statements: Sequence[str]) -> tuple[Row, ...]:
         for attempt in (1, 2):
             try:
                 with self._connection() as connection:

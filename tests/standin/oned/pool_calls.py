@@ -34,6 +34,7 @@ class PoolCalls:
         # The leader's answer, whichever server is asked (source: ``leader_only`` in ``Request.h``).
         calls.methods["one.system.version"] = Method(lambda *_: version, when_disabled=True)
         calls.methods["one.system.config"] = Method(self._config, when_disabled=True)
+        calls.methods["one.system.sqlquery"] = Method(self._query, when_disabled=True)
         for kind in KINDS.values():
             if kind.call == "acl":
                 calls.methods["one.acl.info"] = Method(self._rules)
@@ -41,6 +42,17 @@ class PoolCalls:
             calls.methods[f"one.{kind.call}pool.info"] = reading(partial(self._list, kind))
             calls.methods[f"one.{kind.call}.info"] = reading(partial(self._info, kind))
         calls.methods["one.vmpool.infoextended"] = calls.methods["one.vmpool.info"]
+
+    def _query(self, caller: Caller, arguments: Arguments) -> str:
+        """The real one names each element after its column."""
+        if not caller.is_oneadmin:
+            raise not_authorized(caller, "SQL")
+        query = arguments.text(1)
+        rows = "".join(
+            f"<ROW>{''.join(f'<COLUMN>{cdata(str(value))}</COLUMN>' for value in row)}</ROW>"
+            for row in self._store.read(query)
+        )
+        return f"<SQL_COMMAND><QUERY>{cdata(query)}</QUERY><RESULT>{rows}</RESULT></SQL_COMMAND>"
 
     def _config(self, caller: Caller, arguments: Arguments) -> str:
         if not caller.is_admin:

@@ -36,6 +36,8 @@ onebaton-fact active-ssh active
 onebaton-fact enabled-ssh enabled
 onebaton-fact active-mariadb active
 onebaton-fact enabled-mariadb enabled
+onebaton-fact active-onebaton-supervisor active
+onebaton-fact enabled-onebaton-supervisor enabled
 onebaton-fact enabled-onebaton-first-boot enabled
 onebaton-fact result-onebaton-first-boot success
 onebaton-fact enabled-onebaton-host-keys enabled
@@ -206,6 +208,7 @@ def _changed(old: str, new: str) -> Callable[[str], str]:
         (_without("program-onedb"), "onedb is not in PATH"),
         (_changed("active-ssh active", "active-ssh failed"), "ssh.service"),
         (_changed("active-mariadb active", "active-mariadb inactive"), "mariadb.service"),
+        (_changed("supervisor active", "supervisor activating"), "onebaton-supervisor.service"),
         (_changed("enabled-ssh enabled", "enabled-ssh disabled"), "ssh.service"),
         (_changed("host-keys success", "host-keys exit-code"), "onebaton-host-keys.service"),
         (_changed("first-boot enabled", "first-boot disabled"), "onebaton-first-boot.service"),

@@ -8,7 +8,7 @@ from tests.fakes.planned.seen import OLD, PRIOR, cut_over
 from tests.fakes.planned.zone import zone
 
 from onebaton.model.cutover import CutoverPhase
-from onebaton.model.facts import PremigratedCopy, PremigrationStage
+from onebaton.model.facts import PremigratedCopy, PremigrationStage, SupervisorState
 from onebaton.model.world import World
 from onebaton.model.zone import Vip
 from onebaton.report.status import status_view
@@ -127,3 +127,40 @@ def test_a_node_on_the_way_to_a_cut_over_shows_how_far_it_is(stage, role):
     node = cut_over(None).nodes[3]
     ahead = {node.spec.name: replace(facts, premigrated=PremigratedCopy(stage, None))}
     assert roles(replace(OLD, nodes=(*OLD.nodes, node), node_facts=ahead)) == {"z-b1": role}
+
+
+def with_facts(world: World, name: str, **changes: object) -> World:
+    members = (
+        replace(m, facts=replace(m.facts, **changes)) if m.server.name == name else m
+        for m in world.members
+    )
+    return replace(world, members=tuple(members))
+
+
+def test_a_leader_without_its_services_is_not_healthy():
+    world = zone(desired(3)).observe()
+    name = world.leader.server.name
+    view = status_view(with_facts(world, name, down_services=("opennebula-gate",)), VIP, 0.0)
+    (row,) = (row for row in view.members if row.health != "healthy")
+    assert row.name == name
+    assert "`systemctl status opennebula-gate`" in row.problem
+
+
+def test_each_state_of_a_supervisor_is_named():
+    world = zone(desired(3)).observe()
+    for number, state in enumerate(("running", "paused", "failing"), start=1):
+        world = with_facts(world, f"z-a{number}", supervisor=SupervisorState(state))
+    view = status_view(world, VIP, 0.0)
+    assert [text.partition(":")[0] for text in (*view.notes, *view.problems)] == [
+        "the supervisor runs on z-a1",
+        "the supervisor is paused on z-a2",
+        "the supervisor fails on z-a3",
+    ]
+
+
+def test_the_supervisors_actions_of_the_last_day_are_shown_in_their_order():
+    world = zone(desired(3)).observe()
+    world = with_facts(world, "z-a1", supervisor_actions=((1.0, "old"), (90_002.0, "second")))
+    world = with_facts(world, "z-a2", supervisor_actions=((90_001.0, "first"),))
+    rows = status_view(world, VIP, 100_000.0).supervisor_actions
+    assert [(row.node, row.text) for row in rows] == [("z-a2", "first"), ("z-a1", "second")]

@@ -12,7 +12,7 @@ from onebaton.concurrency.parallel import on_all
 from onebaton.model.facts import HOOKS
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
-from onebaton.model.zone import Server
+from onebaton.model.zone import GRPC_PORT, Server
 from onebaton.node.access.ssh import SHORT_TIMEOUT_S
 from onebaton.node.config import carried, oned_conf
 from onebaton.node.config.configuration import STATEMENT_FILES, File, read_files
@@ -22,7 +22,7 @@ from onebaton.node.config.firewall import apply_firewall
 from onebaton.node.config.inherit import NodeChanges
 from onebaton.node.config.simulation import install_simulator, with_simulated_drivers
 from onebaton.node.database.mariadb import NodeDatabase, literal
-from onebaton.node.leader_services.adapter import make_installation
+from onebaton.supervisor.settings import Settings
 
 
 @dataclass(frozen=True)
@@ -68,6 +68,16 @@ class NodeSetup(NodeChanges):
             password.reveal(),
             " ".join(server.known_as for server in sorted(servers)),
             config.zone.name,
+            Settings(
+                address=host.address,
+                server_id=server_id,
+                zone_id=config.zone.id,
+                port=config.zone.port,
+                grpc_port=GRPC_PORT,
+                database=config.database.name,
+                election_timeout_ms=election_timeout_ms,
+                vips={vip.cidr: vip.interface for vip in config.zone.vips},
+            ).to_json(),
         ]
         _grant_access(self._db(host), config.database.user, password)
         lines = [base64.b64encode(text.encode("utf-8", "surrogateescape")) for text in contents]
@@ -77,7 +87,6 @@ class NodeSetup(NodeChanges):
             hook=str(PurePosixPath(HOOKS, hook.command or "")),
             interfaces=" ".join(interface for interface, _ in hook.vips),
         )
-        script += make_installation(config, host)
         run(script, what="writing oned.conf", stdin=b"\n".join([*lines, b""]))
 
     def check_syntax(self, host: SshTarget) -> None:

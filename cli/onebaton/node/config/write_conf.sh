@@ -1,6 +1,7 @@
 # shellcheck shell=bash
 # Read oned.conf, monitord.conf, the database password, the zone's servers for the next start of
-# oned, and the cluster's name, each as a line of base64, and replace each file atomically.
+# oned, the cluster's name and the supervisor's settings, each as a line of base64, and replace each
+# file atomically.
 : "${hook:?}" "${interfaces:?}"
 source ../access/errors.sh
 fail_hook() {
@@ -21,10 +22,11 @@ put() {
   chmod "$3" "$1.new"
   mv -f "$1.new" "$1"
 }
-read -r oned; read -r monitord; read -r password; read -r known; read -r cluster
+read -r oned; read -r monitord; read -r password; read -r known; read -r cluster; read -r supervisor
 put /var/lib/onebaton/db-password root:root 0600 <<< "$password"
 put /etc/one/monitord.conf root:oneadmin 0640 <<< "$monitord"
 put /var/lib/onebaton/known-servers.next root:root 0644 <<< "$known"
 put /etc/one/oned.conf root:oneadmin 0640 <<< "$oned"
 put /var/lib/onebaton/cluster root:root 0644 <<< "$cluster"
+put /var/lib/onebaton/supervisor.json root:root 0644 <<< "$supervisor"
 rm -f /etc/one/oned.conf.onebaton-dist.former

@@ -16,6 +16,7 @@ from onebaton.model.facts import (
     PremigratedCopy,
     PremigrationStage,
     RaftHook,
+    SupervisorState,
     Unknown,
     WaitingState,
 )
@@ -34,6 +35,12 @@ from onebaton.ports import Clock
 
 #: States of the unit in which ``oned`` may run.
 _ACTIVE = frozenset({"active", "activating", "deactivating", "reloading"})
+#: By the state of the supervisor's unit, if there is one.
+_SUPERVISOR = {
+    "active": SupervisorState.RUNNING,
+    "inactive": SupervisorState.PAUSED,
+    None: SupervisorState.MISSING,
+}
 #: Never compared: each machine may have its own.
 PASSWORD = "DB/PASSWD"  # noqa: S105 - the name of a setting
 #: How many values that MariaDB cannot store are named.
@@ -109,6 +116,9 @@ def parse_facts(output: str) -> FrontEndFacts:
         is_reconfigured=bool(values.get("next", "").split()),
         is_outdated="outdated" in values,
         service_ports=_read_service_ports(values.get("services", "")),
+        down_services=tuple(values.get("down", "").split()),
+        supervisor=_SUPERVISOR.get(values.get("supervisor"), SupervisorState.FAILING),
+        supervisor_actions=_read_actions(values.get("actions", "")),
         waiting=WaitingState(values["waiting"]) if values["waiting"] else None,
     )
 
@@ -116,6 +126,11 @@ def parse_facts(output: str) -> FrontEndFacts:
 def _read_service_ports(text: str) -> tuple[tuple[str, int], ...]:
     pairs = (entry.split() for entry in text.split(",") if entry)
     return tuple((name, int(port)) for name, port in pairs)
+
+
+def _read_actions(text: str) -> tuple[tuple[float, str], ...]:
+    lines = (line.partition(" ") for line in text.split("\t"))
+    return tuple((float(at), action) for at, _, action in lines if at.isdecimal())
 
 
 def _read_premigrated(values: Mapping[str, str]) -> PremigratedCopy | None:

@@ -10,6 +10,7 @@ source ../service/unit.sh
 source ../config/secret_digest.sh
 source ../leader_services/ports.sh
 source datastores.sh
+source supervision.sh
 source ../database/sqlite.sh
 
 note() {
@@ -46,6 +47,7 @@ done
 echo "vips=$held"
 echo "lacks_vips=$lacking"
 if [ -n "$held" ]; then echo "services=$(list_services_at "$held" | paste -s -d ,)"; fi
+print_supervision "$held"
 echo "package=$({ dpkg-query -W -f='${db:Status-Status} ${source:Upstream-Version}' opennebula ||
   rpm -q --qf 'installed %{VERSION}' opennebula; } 2>/dev/null || true)"
 echo "secrets=$(secret_digest)"

@@ -1,7 +1,6 @@
 """Lets the services that follow the leader, such as OneGate and OneFlow, change with it."""
 
 from onebaton import shell
-from onebaton.config.schema import ClusterConfig
 from onebaton.errors import OnebatonError
 from onebaton.model.node import SshTarget
 from onebaton.node.access.ssh import SHORT_TIMEOUT_S
@@ -36,14 +35,3 @@ class LeaderServices(NodeAdapter):
             return
         if late := ", ".join(done.stdout.split()):
             self.reporter.warn(f"{late} did not load on {host.name} in time, and may start late")
-
-
-def make_installation(config: ClusterConfig, host: SshTarget) -> str:
-    """A script after which a node starts its services at once whenever it becomes the leader."""
-    follow = shell.script(
-        "node/leader_services/follow_leader.sh",
-        vips=" ".join(vip.address for vip in config.zone.vips),
-        address=host.address,
-        port=config.zone.port,
-    )
-    return shell.script("node/leader_services/install.sh", follow_leader=follow.strip())

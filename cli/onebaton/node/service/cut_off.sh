@@ -1,8 +1,8 @@
 # shellcheck shell=bash
 # Stop a server immediately and permanently. Clients that can wait for the next leader get no error.
 #
-# The unit is masked first, so that systemd does not start oned again (Restart=on-failure); the zone
-# is still served meanwhile. Then, except for connections from this machine itself:
+# The unit is masked first, so that systemd does not start oned again; the zone is still served
+# meanwhile. Then, except for connections from this machine itself:
 #
 # 0. In a leader change, new connections to the other ports of the virtual IP are dropped. OneGate
 #    and OneFlow answer their requests, for which they need the API, and are killed.

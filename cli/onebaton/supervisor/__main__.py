@@ -1,0 +1,89 @@
+"""The loop: observe, decide, act. It runs as onebaton-supervisor.service."""
+
+import os
+import socket
+import sys
+import time
+
+from onebaton.supervisor import actions, programs
+from onebaton.supervisor.database import DownError, UnreadableError
+from onebaton.supervisor.firewall import Firewall, Rules
+from onebaton.supervisor.machine import Machine
+from onebaton.supervisor.observer import Observer
+from onebaton.supervisor.rules import decide
+from onebaton.supervisor.schedule import Schedule
+from onebaton.supervisor.settings import (
+    ALIVE,
+    GATE,
+    HIDING_SCRIPT,
+    MAY_HAVE_LED,
+    RECENT_ACTIONS,
+    Settings,
+)
+
+TICK_S = 0.25
+#: A longer pause between two observations means that the supervisor or its machine stood still.
+STANDSTILL_S = 2.0
+KEPT_ACTIONS = 20
+#: Priorities of the journal.
+CRITICAL, ERROR, NOTICE = 2, 3, 5
+
+
+def main() -> None:
+    # Before a boot or during a pause, this node may have been the leader.
+    if not ALIVE.exists() and HIDING_SCRIPT.exists():
+        MAY_HAVE_LED.touch()
+    _notify("READY=1")
+    while True:
+        if (settings := Settings.read()) is not None:
+            _supervise(settings)
+        else:
+            GATE.unlink(missing_ok=True)
+            _notify("WATCHDOG=1")
+            time.sleep(1)
+
+
+def _supervise(settings: Settings) -> None:
+    """Returns when the settings have changed."""
+    machine, schedule, last = Machine(settings, Firewall()), Schedule(), time.monotonic()
+    observer = Observer(machine, last)
+    while Settings.read() == settings:
+        now = time.monotonic()
+        if now - last > STANDSTILL_S:
+            observer.wake(now)
+            schedule.restart_waits()
+        last = now
+        seen = observer.observe(now)
+        # An observation that took long is out of date.
+        if time.monotonic() - now <= STANDSTILL_S:
+            for action in schedule.choose(decide(seen), now):
+                _take(machine, action)
+        _notify("WATCHDOG=1")
+        time.sleep(TICK_S)
+    observer.close()
+    machine.database.close()
+    if machine.firewall.rules.counted:
+        machine.firewall.write(Rules())
+
+
+def _take(machine: Machine, action: actions.Action) -> None:
+    text, priority = str(action), CRITICAL if isinstance(action, actions.RaiseAlarm) else NOTICE
+    try:
+        machine.take(action)
+    except (*programs.ERRORS, DownError, UnreadableError) as error:
+        text, priority = f"{text}; that failed: {type(error).__name__} {error}", ERROR
+    sys.stderr.write(f"<{priority}>{text}\n")
+    earlier = RECENT_ACTIONS.read_text().splitlines() if RECENT_ACTIONS.exists() else []
+    lines = [*earlier, f"{time.time():.0f} {text}"][-KEPT_ACTIONS:]
+    RECENT_ACTIONS.write_text("".join(f"{line}\n" for line in lines))
+
+
+def _notify(state: str) -> None:
+    """Tell systemd and the gate that the loop runs."""
+    ALIVE.touch()
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as channel:
+        channel.sendto(state.encode(), os.environ["NOTIFY_SOCKET"])
+
+
+if __name__ == "__main__":
+    main()

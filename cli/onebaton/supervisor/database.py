@@ -1,0 +1,100 @@
+"""Raft's state in the node's own MariaDB."""
+
+from collections.abc import Sequence
+from typing import Any
+from xml.etree import ElementTree
+
+import pymysql
+
+from onebaton.supervisor.model import Log
+
+SOCKET = "/run/mysqld/mysqld.sock"
+TIMEOUT_S = 10
+#: A row with this index is no record.
+NO_INDEX = 2**64 - 1
+#: Of a longer tail, only the beginning is compared.
+MAX_TAIL = 1000
+#: The client's numbers for a server that is gone or does not answer.
+_NO_SERVER = (2003, 2006, 2013)
+
+_STATE = """
+SELECT (SELECT body FROM system_attributes WHERE name = 'RAFT_STATE'),
+       (SELECT body FROM zone_pool WHERE oid = %s),
+       (SELECT MAX(log_index) FROM logdb WHERE applied = 1 AND log_index < %s)"""
+_TAIL = """
+SELECT log_index, term FROM logdb WHERE log_index > %s AND log_index < %s
+ORDER BY log_index LIMIT %s"""
+# A record that was only received twice has the same mark, but is seldom the first of its term.
+_SKIPPED = """
+SELECT 1 FROM logdb AS marked LEFT JOIN logdb AS previous
+  ON previous.log_index = GREATEST(marked.log_index, 1) - 1
+WHERE marked.applied = 0 AND marked.log_index BETWEEN 1 AND %s
+  AND NOT previous.term <=> marked.term LIMIT 1"""
+
+
+class DownError(Exception):
+    """MariaDB does not run, or does not answer."""
+
+
+class UnreadableError(Exception):
+    """MariaDB answers, but has no zone that can be read."""
+
+
+class Database:
+    """One connection, for one thread."""
+
+    def __init__(self, name: str, socket: str = SOCKET) -> None:
+        self._name, self._socket = name, socket
+        self._connection: pymysql.Connection[Any] | None = None
+
+    def read_state(self, zone_id: int) -> tuple[Log, dict[int, str]]:
+        """The log, and the endpoint of each server by its id."""
+        ((raft, zone, applied),) = self._run(_STATE, zone_id, NO_INDEX)
+        applied = applied or 0
+        try:
+            state, listed = ElementTree.fromstring(raft), ElementTree.fromstring(zone)  # noqa: S314 - oned's own
+            term, voted_for = (int(state.findtext(name, "")) for name in ("TERM", "VOTEDFOR"))
+            servers = {
+                int(server.findtext("ID", "")): server.findtext("ENDPOINT", "")
+                for server in listed.iterfind("SERVER_POOL/SERVER")
+            }
+        except (SyntaxError, TypeError, ValueError) as error:
+            raise UnreadableError from error
+        tail_term = next(iter(self.read_tail(applied, 1).values()), None)
+        return Log(term, voted_for, applied, tail_term, bool(self._run(_SKIPPED, applied))), servers
+
+    def read_tail(self, last_applied: int, count: int = MAX_TAIL) -> dict[int, int]:
+        """The term of each record after that one, by index."""
+        return dict(self._run(_TAIL, last_applied, NO_INDEX, count))
+
+    def delete_records(self, first: int) -> None:
+        statement = "DELETE FROM logdb WHERE log_index >= %s AND log_index < %s AND applied = 0"
+        self._run(statement, first, NO_INDEX)
+
+    def write_term(self, term: int, voted_for: int) -> None:
+        body = f"<TEMPLATE><TERM>{term:d}</TERM><VOTEDFOR>{voted_for:d}</VOTEDFOR></TEMPLATE>"
+        self._run("UPDATE system_attributes SET body = %s WHERE name = 'RAFT_STATE'", body)
+
+    def close(self) -> None:
+        connection, self._connection = self._connection, None
+        if connection is not None and connection.open:
+            connection.close()
+
+    def _run(self, statement: str, *values: object) -> Sequence[Any]:
+        try:
+            self._connection = self._connection or pymysql.connect(
+                unix_socket=self._socket,
+                user="root",
+                database=self._name,
+                autocommit=True,
+                connect_timeout=TIMEOUT_S,
+                read_timeout=TIMEOUT_S,
+                write_timeout=TIMEOUT_S,
+            )
+            with self._connection.cursor() as cursor:
+                cursor.execute(statement, values)
+                return tuple(cursor.fetchall())
+        except pymysql.Error as error:
+            self.close()
+            number = error.args[0] if error.args else None
+            raise (DownError if number in _NO_SERVER else UnreadableError)(number) from None

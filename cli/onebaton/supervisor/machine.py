@@ -1,0 +1,103 @@
+"""Takes the actions on this node."""
+
+import contextlib
+import os
+import signal
+import time
+from pathlib import Path
+
+from onebaton.supervisor import actions, programs
+from onebaton.supervisor.database import Database
+from onebaton.supervisor.firewall import Firewall
+from onebaton.supervisor.settings import GATE, HIDING_SCRIPT, YIELDED, Settings
+from onebaton.supervisor.units import HOOK_MANAGER, ONED, is_at_gate, read_units
+
+#: ``onebaton doctor`` shows it: a failed upload is deleted, and leaves no other trace.
+DISK_ALARM = Path("/run/onebaton-disk-alarm")
+UPLOADS = "/var/tmp"  # noqa: S108 - only measured
+
+
+class Machine:
+    def __init__(self, settings: Settings, firewall: Firewall) -> None:
+        self.settings, self.firewall = settings, firewall
+        self.database = Database(settings.database)
+        self._hiding: programs.Child | None = None
+        self._announcing: list[programs.Child] = []
+
+    @property
+    def is_hiding(self) -> bool:
+        return self._hiding is not None and self._hiding.poll() is None
+
+    def take(self, action: actions.Action) -> None:  # noqa: PLR0912 - one case for each action
+        isolated = self.firewall.rules.isolated
+        match action:
+            case actions.Kill():
+                _kill_oned()
+            case actions.StepDown():
+                YIELDED.touch()
+                _kill_oned()
+            case actions.Start():
+                GATE.unlink(missing_ok=True)
+            case actions.Reload():
+                programs.run("systemctl", "daemon-reload")
+            case actions.DeleteRecords(first) if is_at_gate():
+                self.database.delete_records(first)
+            case actions.LowerTerm(term, leader_id) if is_at_gate():
+                self.database.write_term(term, leader_id)
+            case actions.Isolate(address):
+                self.firewall.change(isolated=isolated | {address})
+            case actions.Readmit(address):
+                self.firewall.change(isolated=isolated - {address})
+            case actions.RefuseCalls(addresses):
+                self.firewall.change(refused=addresses)
+            case actions.TakeAddresses():
+                for vip, interface in self.settings.vips.items():
+                    programs.run("ip", "address", "replace", vip, "dev", interface)
+                self._announce()
+            case actions.DropAddresses():
+                self._drop_addresses()
+            case actions.Announce():
+                self._announce()
+            case actions.StartService(unit):
+                programs.run("systemctl", "reset-failed", unit, check=False)
+                programs.run("systemctl", "start", "--no-block", unit)
+            case actions.StopService(unit):
+                programs.run("systemctl", "stop", "--no-block", unit)
+                # OneFlow would act beside that of the leader. Running hooks may finish.
+                if unit != HOOK_MANAGER:
+                    programs.run("systemctl", "kill", "--signal=KILL", unit, check=False)
+            case actions.HideDisks():
+                script = ("bash", "-euo", "pipefail", str(HIDING_SCRIPT))
+                self._hiding = programs.start("timeout", "600", *script)
+            case actions.RaiseAlarm():
+                _raise_alarm()
+
+    def _announce(self) -> None:
+        self._announcing = [child for child in self._announcing if child.poll() is None]
+        for vip, interface in self.settings.vips.items():
+            words = ("-q", "-c", "3", "-U", "-I", interface, vip.partition("/")[0])
+            self._announcing.append(programs.start("arping", *words))
+
+    def _drop_addresses(self) -> None:
+        # The leader's hook announces the address for 20 s, and then starts the services.
+        programs.run("pkill", "-KILL", "-u", "oneadmin", "-f", "raft/vip.sh leader", check=False)
+        for vip, interface in self.settings.vips.items():
+            programs.run("ip", "address", "del", vip, "dev", interface, check=False)
+
+
+def _kill_oned() -> None:
+    """First ``oned`` itself, which must not see its drivers end."""
+    if pid := read_units().pid:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGKILL)
+        programs.run("systemctl", "kill", "--signal=KILL", ONED, check=False)
+
+
+def _raise_alarm() -> None:
+    disk = os.statvfs("/var/lib/mysql")
+    uploads = programs.run("du", "-s", "-x", "-m", UPLOADS, check=False).partition("\t")[0]
+    text = (
+        f"{disk.f_bavail * disk.f_frsize >> 20} MiB free for the database, with {uploads} MiB of "
+        f"uploads in {UPLOADS}"
+    )
+    DISK_ALARM.write_text(f"{time.strftime('%F %R', time.gmtime())} UTC: {text}\n")

@@ -1,0 +1,80 @@
+"""What systemd says of ``oned`` and of the leader's services."""
+
+from dataclasses import dataclass
+from pathlib import Path
+
+from onebaton.supervisor import programs
+from onebaton.supervisor.model import Mode, Process
+from onebaton.supervisor.settings import GATE
+
+ONED = "opennebula.service"
+HOOK_MANAGER = "opennebula-hem.service"
+#: A leader runs the hook manager, and those of these that are enabled.
+_OPTIONAL = tuple(f"opennebula-{name}.service" for name in ("flow", "gate", "form"))
+#: It starts with the hook manager.
+_KUBERNETES = "opennebula-ks.service"
+_SYSTEM = Path("/etc/systemd/system")
+#: While a planned step holds the server (``node/service/waiting.sh``, ``node/cutover/held.sh``).
+_HELD = (Path("/run/onebaton-waiting"), _SYSTEM / f"{ONED}.d/91-onebaton-held.conf")
+#: The hook manager stays on a former leader while that has running drivers.
+_KEPT = Path(f"/run/systemd/system/{HOOK_MANAGER}.d")
+#: While a planned step tries a service with another file (``node/config/overlay/try_service.sh``).
+_TRIED = "*.onebaton-real"
+_IDLE = ("inactive", "failed")
+
+
+def read_mode() -> Mode:
+    if any(path.exists() for path in _HELD):
+        return Mode.HANDS_OFF
+    if (_SYSTEM / ONED).is_symlink() or (_SYSTEM / f"{ONED}.d/90-onebaton-retired.conf").exists():
+        return Mode.RETIRED
+    is_enabled = (_SYSTEM / "multi-user.target.wants" / ONED).is_symlink()
+    return Mode.MEMBER if is_enabled else Mode.HANDS_OFF
+
+
+def is_at_gate() -> bool:
+    try:
+        return Path("/proc", str(int(GATE.read_text()))).exists()
+    except (FileNotFoundError, ValueError):
+        return False
+
+
+@dataclass(frozen=True, slots=True)
+class Units:
+    """``pid`` is that of ``oned``, or 0."""
+
+    pid: int
+    is_stopping: bool
+    missing_services: tuple[str, ...]
+    running_services: tuple[str, ...]
+
+    def read_process(self) -> Process:
+        if is_at_gate():
+            return Process.AT_GATE
+        try:
+            state = Path(f"/proc/{self.pid}/stat").read_text().rpartition(") ")[2][:1]
+        except OSError:
+            return Process.ENDED if self.is_stopping else Process.NONE
+        return Process.SUSPENDED if state == "T" else Process.RUNNING
+
+
+def read_units() -> Units:
+    names = (ONED, HOOK_MANAGER, *_OPTIONAL, _KUBERNETES)
+    properties = "--property=ActiveState,Job,LoadState,MainPID,UnitFileState"
+    blocks = programs.run("systemctl", "show", properties, *names).split("\n\n")
+    units = {
+        name: dict(line.split("=", 1) for line in block.splitlines())
+        for name, block in zip(names, blocks, strict=True)
+    }
+    oned = units.pop(ONED)
+    needed = [name for name in _OPTIONAL if units[name].get("UnitFileState") == "enabled"]
+    needed += [HOOK_MANAGER] if units[HOOK_MANAGER]["LoadState"] == "loaded" else []
+    running = [name for name, unit in units.items() if unit["ActiveState"] not in _IDLE]
+    missing = [name for name in needed if name not in running and not units[name].get("Job")]
+    if any(_KEPT.glob("onebaton-drivers-*")):
+        running = [name for name in running if name != HOOK_MANAGER]
+    if any(Path("/etc/one").glob(_TRIED)):
+        running = []
+    stoppable = (name for name in running if units[name]["ActiveState"] != "deactivating")
+    is_stopping = oned["ActiveState"] == "deactivating"
+    return Units(int(oned["MainPID"]), is_stopping, tuple(missing), tuple(stoppable))

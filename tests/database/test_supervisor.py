@@ -1,0 +1,77 @@
+"""The supervisor's statements, on a real MariaDB."""
+# ruff: noqa: S608 - statements of the tests' own
+
+from collections.abc import Iterator
+from itertools import count
+from pathlib import Path
+
+import pytest
+from tests.integration.mariadbd import LocalDatabase, mariadb_servers
+
+from onebaton.supervisor.database import NO_INDEX, Database, DownError, UnreadableError
+from onebaton.supervisor.model import Log
+
+pytestmark = pytest.mark.integration
+
+NAMES = (f"one{number}" for number in count())
+ENDPOINT = "http://10.0.0.1:2633/RPC2"
+SERVER = f"<SERVER><ENDPOINT><![CDATA[{ENDPOINT}]]></ENDPOINT><ID>4</ID></SERVER>"
+TABLES = f"""
+CREATE TABLE logdb (log_index BIGINT UNSIGNED PRIMARY KEY, term INTEGER, applied BOOLEAN);
+CREATE TABLE system_attributes (name VARCHAR(128) PRIMARY KEY, body MEDIUMTEXT);
+CREATE TABLE zone_pool (oid INTEGER PRIMARY KEY, body MEDIUMTEXT);
+INSERT INTO zone_pool VALUES (0, '<ZONE><SERVER_POOL>{SERVER}</SERVER_POOL></ZONE>');
+INSERT INTO system_attributes VALUES ('RAFT_STATE',
+  '<TEMPLATE><TERM><![CDATA[3]]></TERM><VOTEDFOR><![CDATA[4]]></VOTEDFOR></TEMPLATE>');
+INSERT INTO logdb VALUES ({NO_INDEX}, -1, 0);
+"""
+
+
+@pytest.fixture(scope="module")
+def socket(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
+    with mariadb_servers(tmp_path_factory.mktemp("m"), 1) as (made,):
+        yield made
+
+
+def with_log(socket: Path, *records: tuple[int, int]) -> Database:
+    """Each record is its term, and whether it was applied. The first has the index 0."""
+    name = next(NAMES)
+    rows = ", ".join(f"({index}, {term}, {done})" for index, (term, done) in enumerate(records))
+    script = f"CREATE DATABASE {name}; USE {name}; {TABLES} INSERT INTO logdb VALUES {rows};"
+    LocalDatabase(socket, "mysql", "node").change(script, what="making", timeout_s=10)
+    return Database(name, str(socket))
+
+
+def test_the_state_of_a_deposed_leader(socket: Path):
+    database = with_log(socket, (1, 1), (2, 1), (2, 0), (3, 0))
+    assert database.read_state(0) == (Log(3, 4, last_applied=1, tail_term=2), {4: ENDPOINT})
+    assert database.read_tail(1) == {2: 2, 3: 3}
+
+
+@pytest.mark.parametrize(
+    ("records", "has_skipped"),
+    [([(1, 1), (2, 0), (2, 1)], True), ([(1, 1), (1, 0), (1, 1)], False)],
+    ids=["the first of a term", "one that was received twice"],
+)
+def test_a_skipped_record(socket: Path, records: list, has_skipped: bool):
+    assert with_log(socket, *records).read_state(0)[0].has_skipped == has_skipped
+
+
+def test_an_applied_record_is_never_deleted(socket: Path):
+    database = with_log(socket, (1, 1), (1, 0), (1, 1), (1, 0))
+    database.delete_records(2)
+    assert [*database.read_tail(0)] == [1, 2]
+
+
+def test_the_term_is_written_as_it_is_read(socket: Path):
+    database = with_log(socket, (1, 1))
+    database.write_term(2, 0)
+    assert database.read_state(0)[0] == Log(2, 0, last_applied=0)
+
+
+def test_a_database_without_a_zone_is_not_taken_for_a_failure_of_mariadb(socket: Path):
+    for database in (Database("missing", str(socket)), with_log(socket, (1, 1))):
+        with pytest.raises(UnreadableError):
+            database.read_state(100)
+    with pytest.raises(DownError):
+        Database("one", f"{socket}.missing").read_state(0)

@@ -1,0 +1,72 @@
+"""Clients that notice a skipped log record: each write changes another row, in one record."""
+
+import contextlib
+import itertools
+import threading
+import time
+import xmlrpc.client
+from collections.abc import Iterator
+from http.client import HTTPException
+from xml.parsers.expat import ExpatError
+
+from tests.e2e.lab import Lab
+
+CLIENTS, PERIOD_S = 4, 0.4
+#: A client has to give up on a leader that is cut off, and write to the next one.
+TIMEOUT_S = 5.0
+FAILURES = (AssertionError, OSError, HTTPException, ExpatError, xmlrpc.client.Error)
+
+
+class Renames:
+    """Renames security groups through the virtual IP, ten a second.
+
+    :ivar acknowledged: the name of each row, if the zone has acknowledged its last write.
+    :ivar times: of the acknowledgements in the latest block of ``writing``.
+    """
+
+    def __init__(self, lab: Lab, rows: int) -> None:
+        self._lab = lab
+        first = f"{time.time():.0f}"
+        create = (lab.vip, "one.secgroup.allocate")
+        self._rows = [lab.call(*create, f'NAME="{first}-{number}"') for number in range(rows)]
+        self._names = (f"{first}-renamed-{number}" for number in itertools.count())
+        self._turn = itertools.cycle(self._rows)
+        self._guard = threading.Lock()
+        self.acknowledged: dict[int, str] = {}
+        self.times: list[float] = []
+
+    @contextlib.contextmanager
+    def writing(self) -> Iterator[None]:
+        """No row is written twice in one block. Check the servers before the next one."""
+        stop, rows = threading.Event(), itertools.islice(self._turn, len(self._rows))
+        self.times = [time.monotonic()]
+        clients = [threading.Thread(target=self._write, args=(rows, stop)) for _ in range(CLIENTS)]
+        for client in clients:
+            client.start()
+            time.sleep(PERIOD_S / CLIENTS)
+        try:
+            yield
+            assert all(client.is_alive() for client in clients), "the clients ran out of rows"
+        finally:
+            stop.set()
+            for client in clients:
+                client.join()
+
+    def _write(self, rows: Iterator[int], stop: threading.Event) -> None:
+        lab = self._lab
+        while not stop.wait(PERIOD_S):
+            with self._guard:
+                row, name = next(rows, None), next(self._names)
+            if row is None:
+                return
+            self.acknowledged.pop(row, None)
+            with contextlib.suppress(*FAILURES):
+                lab.call(lab.vip, "one.secgroup.rename", row, name, timeout_s=TIMEOUT_S)
+                self.acknowledged[row] = name
+                self.times.append(time.monotonic())
+
+    def find_lost(self, address: str) -> dict[int, str]:
+        """The acknowledged writes that a server's database does not have."""
+        query = "mariadb -N opennebula -e 'SELECT oid, name FROM secgroup_pool'"
+        stored = dict(line.split("\t") for line in self._lab.sh(address, query).splitlines())
+        return {row: name for row, name in self.acknowledged.items() if stored[str(row)] != name}
