@@ -106,7 +106,8 @@ class Observer:
             self._database, self._awake_since = DatabaseWatcher(self._settings), now
         database, own_place = self._database, ("127.0.0.1", self._settings.port)
         log = database.log if database.is_fresh(now) else None
-        self._watch(database.servers | {own_place})
+        others = database.servers  # its thread may replace them at any time
+        self._watch(others | {own_place})
         own, is_running = self._servers[own_place], seen.process is Process.RUNNING
         for server in self._servers.values():
             server.known_term = log.term if log is not None and is_running else None
@@ -122,7 +123,7 @@ class Observer:
             status=status,
             is_listening=not (own.is_fresh(now) and own.is_refusing),
             log=log,
-            peers=tuple(self._observe_peers(sorted(database.servers), now)),
+            peers=tuple(self._observe_peers(sorted(others), now)),
             database_down_s=0.0 if database.is_fresh(now) else silent_s,
             idle_s=self._since("applied", now),
         )

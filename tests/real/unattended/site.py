@@ -10,11 +10,10 @@ from base64 import b64encode
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from tests.e2e.conftest import lab_of
+from tests.e2e.conftest import lab_of, wait_whole
 from tests.e2e.containers import run_script
 from tests.e2e.lab import ROOT
 from tests.e2e.podman_hosts import HostedLab
-from tests.e2e.unattended import list_unsound, wait_for_none
 from tests.faults.outages import VOLUMES, VOLUMES_SIZE
 from tests.real.cloud import PORTS
 from tests.real.images import SCRIPTS
@@ -24,7 +23,9 @@ NAME, NET = "unattended", "10.201.88"
 #: The path that is asked for, and the status of a good answer. OneFlow checks the login with oned.
 REQUESTS = {"OneGate": ("/vm", 401), "OneFlow": ("/no-such-path", 404)}
 #: Clients of the virtual IP reach the services.
-LISTEN = "#!/bin/bash\nsed -i 's/^:host:.*/:host: 0.0.0.0/' /etc/one/one{gate,flow}-server.conf\n"
+LISTEN = r"""#!/bin/bash
+sed -i -E 's/^( *:(host|bind):).*/\1 0.0.0.0/' /etc/one/one{gate,flow}-server.conf
+"""
 
 
 @dataclass(frozen=True)
@@ -59,7 +60,7 @@ def unattended_zone(version: str, logs: str) -> Iterator[UnattendedLab]:
                 run_script(host, f"mount --mkdir -t tmpfs -o size={VOLUMES_SIZE} tmpfs {VOLUMES}")
             lab.onebaton("bake", timeout_s=1200)
             lab.onebaton("bootstrap", timeout_s=1200)
-            wait_for_none(lambda: list_unsound(lab, lab.running()))
+            wait_whole(lab)
             yield lab
         finally:
             try:

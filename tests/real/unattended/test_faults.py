@@ -62,11 +62,11 @@ def deal(dice: random.Random, count: int) -> Iterator[list[Fault]]:
 
 def cause(lab: UnattendedLab, faults: list[Fault], dice: random.Random) -> None:
     """During an election, the former leader counts as the leader."""
-    leader = lab.leader()
+    leader, servers = lab.leader(), lab.running()
     for fault in faults:
         time.sleep(fault.after_s)
         leader = lab.leader() or leader
-        followers = [address for address in lab.addresses("a") if address != leader]
+        followers = [address for address in servers if address != leader]
         address = leader if fault.role == "leader" else dice.choice(followers)
         wait_until(f"the boot of {address}", lambda at=address: has_booted(lab, at))
         note(f"  {fault}: {address}")
