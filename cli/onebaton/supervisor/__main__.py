@@ -39,7 +39,7 @@ def main() -> None:
             _supervise(settings)
         else:
             GATE.unlink(missing_ok=True)
-            _notify("WATCHDOG=1")
+            _end_round()
             time.sleep(1)
 
 
@@ -58,7 +58,7 @@ def _supervise(settings: Settings) -> None:
         if time.monotonic() - now <= STANDSTILL_S:
             for action in schedule.choose(decide(seen), now):
                 _take(machine, action)
-        _notify("WATCHDOG=1")
+        _end_round()
         time.sleep(TICK_S)
     observer.close()
     machine.database.close()
@@ -78,9 +78,13 @@ def _take(machine: Machine, action: actions.Action) -> None:
     RECENT_ACTIONS.write_text("".join(f"{line}\n" for line in lines))
 
 
-def _notify(state: str) -> None:
-    """Tell systemd and the gate that the loop runs."""
+def _end_round() -> None:
+    """Tell systemd and the gate that the loop works."""
     ALIVE.touch()
+    _notify("WATCHDOG=1")
+
+
+def _notify(state: str) -> None:
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as channel:
         channel.sendto(state.encode(), os.environ["NOTIFY_SOCKET"])
 

@@ -24,8 +24,9 @@ def ping(address: str, port: int) -> None:
 
 def read_status(address: str, port: int) -> Status:
     answer = _call(address, port, "one.zone.raftstatus")
-    server_id, role, term = (int(answer.findtext(n, "")) for n in ("SERVER_ID", "STATE", "TERM"))
-    return Status(server_id, Role(role), term)
+    names = ("SERVER_ID", "STATE", "TERM", "COMMIT", "LOG_TERM")
+    server_id, role, *numbers = (int(answer.findtext(name, "")) for name in names)
+    return Status(server_id, Role(role), *numbers)
 
 
 def read_terms(address: str, port: int, first: int, count: int) -> dict[int, int]:

@@ -18,11 +18,17 @@ class Role(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """What a server says of itself."""
+    """What a server says of itself.
+
+    :param commit: it knows that a majority has the records up to this one.
+    :param log_term: the term of its last record.
+    """
 
     server_id: int
     role: Role
     term: int
+    commit: int = 0
+    log_term: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,6 +66,7 @@ class Log:
     term: int
     voted_for: int
     last_applied: int
+    last_index: int
     tail_term: int | None = None
     has_skipped: bool = False
 
@@ -156,6 +163,10 @@ class Observation:
         """The fresh answers by address, including this server's own."""
         found = {peer.address: peer.status for peer in self.peers} | {self.address: self.status}
         return {address: status for address, status in found.items() if status is not None}
+
+    @property
+    def roles(self) -> set[Role]:
+        return {status.role for status in self.statuses.values()}
 
     def find_leader(self, *, without: str = "") -> tuple[str, Status] | None:
         """The server that a majority follows, even without the one at that address."""

@@ -18,7 +18,7 @@ from collections.abc import Iterator
 
 from onebaton.supervisor import actions
 from onebaton.supervisor.actions import Action
-from onebaton.supervisor.model import FRESH_S, Log, Mode, Observation, Peer, Process, Role
+from onebaton.supervisor.model import FRESH_S, Log, Mode, Observation, Peer, Process, Role, Status
 
 #: As parts of the election timeout: a peer is isolated, and a server kills its own ``oned``.
 ABSENT, CUT_OFF = 0.6, 0.8
@@ -86,6 +86,8 @@ def _stop_harm(seen: Observation) -> Iterator[Action]:
             yield actions.Kill(reason="it would depose the leader", after_s=FRESH_S)
         if seen.comparison is not None and seen.comparison.conflict is not None:
             yield actions.Kill(reason="it is starting with records that the zone does not have")
+    elif _is_overtaken(seen, seen.log) and Role.LEADER not in seen.roles:
+        yield actions.Kill(reason="it would apply outdated records after the election")
 
 
 def _stop_leader(seen: Observation, log: Log) -> Iterator[Action]:
@@ -113,6 +115,21 @@ def _has_outbid(seen: Observation, log: Log, leaders_term: int) -> bool:
     return log.term > leaders_term and log.voted_for in (-1, seen.server_id)
 
 
+def _list_later(seen: Observation, log: Log) -> list[Status]:
+    """The other servers that have a record of a later term than the tail's."""
+    others = (peer.status for peer in seen.peers if peer.status is not None)
+    return [one for one in others if log.tail_term is not None and one.log_term > log.tail_term]
+
+
+def _is_overtaken(seen: Observation, log: Log) -> bool:
+    """Whether the zone has accepted a record beyond the tail.
+
+    A majority without this server then has that record, and all before it. So the tail is not
+    needed, whatever it holds.
+    """
+    return any(status.commit > log.last_index for status in _list_later(seen, log))
+
+
 # A start
 
 
@@ -128,13 +145,21 @@ def _prepare_start(seen: Observation) -> Iterator[Action]:
         yield actions.Wait(reason="it is cut off from the majority")
     elif leader is not None:
         yield from _prepare_follower(seen, log, leader[0])
-    elif log.tail_term is None:
-        yield actions.Start(reason="no server leads", after_s=FRESH_S)
-    elif len(seen.statuses) >= seen.majority:
-        yield actions.Start(reason="the others elect no leader", after_s=ELECTION_PATIENCE_S)
     else:
-        # The tail may have acknowledged writes, which only this server and a lost one have.
-        yield actions.Start(reason="an election needs it, with its whole log", after_s=NEEDED_S)
+        yield _prepare_voter(seen, log)
+
+
+def _prepare_voter(seen: Observation, log: Log) -> Action:
+    """Without a leader, there is no log to compare the tail with."""
+    if log.tail_term is None:
+        return actions.Start(reason="no server leads", after_s=FRESH_S)
+    if _is_overtaken(seen, log):
+        return actions.DeleteRecords(log.last_applied + 1, reason="the zone has later records")
+    could_vote = sum(not peer.is_silent for peer in seen.peers) >= seen.majority
+    if len(seen.statuses) >= seen.majority or (could_vote and _list_later(seen, log)):
+        return actions.Start(reason="the others elect no leader", after_s=ELECTION_PATIENCE_S)
+    # The tail may have acknowledged writes, which only this server and a lost one have.
+    return actions.Start(reason="an election needs it, with its whole log", after_s=NEEDED_S)
 
 
 def _prepare_follower(seen: Observation, log: Log, address: str) -> Iterator[Action]:

@@ -44,7 +44,7 @@ FOLLOWER = Observation(
     process=Process.RUNNING,
     status=Status(1, Role.FOLLOWER, TERM),
     is_listening=True,
-    log=Log(TERM, voted_for=2, last_applied=100),
+    log=Log(TERM, voted_for=2, last_applied=100, last_index=100),
     peers=(peer(SECOND, Role.LEADER), peer(THIRD)),
     free_mib=50_000,
     missing_services=SERVICES,
@@ -60,7 +60,7 @@ LEADER = replace(
 )
 STARTING = replace(FOLLOWER, process=Process.AT_GATE, status=None, is_listening=False)
 #: It has led in the term before, and has records that it never applied.
-DEPOSED = replace(STARTING, log=Log(TERM - 1, 1, 100, tail_term=TERM - 1))
+DEPOSED = replace(STARTING, log=Log(TERM - 1, 1, 100, 104, tail_term=TERM - 1))
 
 
 def kinds(seen: Observation, **changes: object) -> list[type]:
@@ -165,10 +165,32 @@ def test_a_server_that_an_election_needs_starts_with_its_whole_log():
     assert kinds(DEPOSED, peers=(refusing(SECOND), peer(THIRD, Role.CANDIDATE))) == [actions.Start]
 
 
+def later(commit: int) -> Peer:
+    """A candidate with records of the term after the deposed leader's."""
+    return Peer(THIRD, Status(3, Role.CANDIDATE, TERM + 1, commit, log_term=TERM))
+
+
+def test_without_a_leader_a_tail_is_deleted_only_if_the_zone_has_accepted_records_beyond_it():
+    delete = only(DEPOSED, peers=(refusing(SECOND), later(commit=105)))
+    assert (type(delete), delete.first) == (actions.DeleteRecords, 101)
+    patient = only(DEPOSED, peers=(refusing(SECOND), later(commit=104)))
+    hasty = only(DEPOSED, peers=(silent(SECOND, 2.0), later(commit=104)))
+    assert type(patient) is type(hasty) is actions.Start
+    assert patient.after_s > 3 * DEPOSED.election_s > hasty.after_s
+
+
+def test_a_server_that_has_started_with_such_a_tail_is_killed_before_the_election():
+    running = replace(DEPOSED, process=Process.RUNNING)
+    assert kinds(running, peers=(refusing(SECOND), later(commit=105))) == [actions.Kill]
+    assert kinds(running, peers=(refusing(SECOND), later(commit=104))) == []
+
+
 def test_a_term_is_lowered_only_if_no_other_server_has_the_vote():
-    lower = only(STARTING, log=Log(TERM + 4, voted_for=1, last_applied=100))
+    lower = only(STARTING, log=Log(TERM + 4, voted_for=1, last_applied=100, last_index=100))
     assert (type(lower), lower.term, lower.leader_id) == (actions.LowerTerm, TERM, 2)
-    assert kinds(STARTING, log=Log(TERM + 4, voted_for=3, last_applied=100)) == [actions.Start]
+    assert kinds(STARTING, log=Log(TERM + 4, voted_for=3, last_applied=100, last_index=100)) == [
+        actions.Start
+    ]
 
 
 def test_a_start_waits_for_the_database_the_majority_and_free_space():
@@ -232,7 +254,9 @@ def test_disks_are_hidden_only_if_another_server_leads():
 
 TERMS = st.integers(TERM - 1, TERM + 1)
 SECONDS = st.sampled_from([0.0, 2.0, 60.0])
-STATUSES = st.none() | st.builds(Status, st.just(2), st.sampled_from(Role), TERMS)
+STATUSES = st.none() | st.builds(
+    Status, st.just(2), st.sampled_from(Role), TERMS, st.integers(11, 13), TERMS
+)
 
 
 def peers_at(*addresses: str) -> st.SearchStrategy:
@@ -251,7 +275,15 @@ def observations(**fixed: st.SearchStrategy) -> st.SearchStrategy:
         "process": st.sampled_from(Process),
         "status": STATUSES,
         "log": st.none()
-        | st.builds(Log, TERMS, st.integers(-1, 3), st.just(9), st.none() | TERMS, st.booleans()),
+        | st.builds(
+            Log,
+            TERMS,
+            st.integers(-1, 3),
+            st.just(9),
+            st.just(12),
+            st.none() | TERMS,
+            st.booleans(),
+        ),
         "peers": peers_at(SECOND, THIRD),
         "comparison": st.sampled_from([None, Comparison(None), Comparison(10)]),
         "database_down_s": SECONDS,
@@ -275,7 +307,8 @@ def test_a_server_that_the_zone_cannot_do_without_is_never_stopped(seen: Observa
 
 
 @given(observations())
-def test_the_log_is_changed_only_before_a_start_and_under_a_leader_of_the_others(seen: Observation):
+def test_the_log_is_changed_only_before_a_start_and_if_a_majority_has_gone_on(seen: Observation):
     if {*kinds(seen)} & {actions.DeleteRecords, actions.LowerTerm}:
         assert seen.process is Process.AT_GATE
-        assert seen.find_leader() is not None
+        commits = [peer.status.commit for peer in seen.peers if peer.status is not None]
+        assert seen.find_leader() is not None or max(commits) > seen.log.last_index
