@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 from tests.e2e.lab import Lab
 from tests.e2e.running import Outcome, run, wait_until
+from tests.faults.faults import changed, unsupervised
 
 pytestmark = pytest.mark.e2e
 
@@ -146,11 +147,9 @@ def follower_that_cannot_store(lab: Lab) -> Iterator[None]:
 def follower_that_hangs(lab: Lab) -> Iterator[None]:
     """It accepts connections and answers nothing: unknown, and not down."""
     address = follower(lab)
-    lab.sh(address, "systemctl kill --signal=SIGSTOP opennebula")
-    try:
+    stop, resume = (f"systemctl kill --signal={name} opennebula" for name in ("STOP", "CONT"))
+    with unsupervised(lab, address), changed(lab, address, stop, resume):
         yield
-    finally:
-        lab.sh(address, "systemctl kill --signal=SIGCONT opennebula")
 
 
 @contextlib.contextmanager

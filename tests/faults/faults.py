@@ -26,6 +26,18 @@ UNIT = "opennebula.service"
 START_KIB = 32 << 10
 
 
+@contextlib.contextmanager
+def unsupervised(lab: Lab, *addresses: str) -> Iterator[None]:
+    """These nodes correct no fault by themselves, like adopted machines."""
+    for address in addresses:
+        lab.sh(address, "systemctl stop onebaton-supervisor")
+    try:
+        yield
+    finally:
+        for address in addresses:
+            lab.sh(address, "systemctl start onebaton-supervisor")
+
+
 # The network
 
 
@@ -124,11 +136,9 @@ def _filter(lab: Lab, address: str, rules: list[str]) -> None:
 @contextlib.contextmanager
 def vip_added(lab: Lab, address: str) -> Iterator[None]:
     """A second holder of the virtual IP, as after a hook that did not let go."""
-    lab.sh(address, f"ip address add {lab.net}.100/24 dev eth0")
-    try:
+    add, delete = (f"ip address {verb} {lab.net}.100/24 dev eth0" for verb in ("add", "del"))
+    with unsupervised(lab, address), changed(lab, address, add, delete):
         yield
-    finally:
-        lab.sh(address, f"ip address del {lab.net}.100/24 dev eth0")
 
 
 # Servers
@@ -142,11 +152,11 @@ def kill_server(lab: Lab, address: str) -> None:
 @contextlib.contextmanager
 def hook_broken(lab: Lab, address: str) -> Iterator[None]:
     """The hook for the virtual IP cannot be run on a node."""
-    lab.sh(address, f"chmod 0644 {HOOK}")
-    try:
+    with (
+        unsupervised(lab, address),
+        changed(lab, address, f"chmod 0644 {HOOK}", f"chmod 0755 {HOOK}"),
+    ):
         yield
-    finally:
-        lab.sh(address, f"chmod 0755 {HOOK}")
 
 
 def revive(lab: Lab, address: str) -> None:

@@ -8,7 +8,14 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 import pytest
-from tests.faults.faults import black_hole, partition, read_only, vip_added, wait_for_term_to_rise
+from tests.faults.faults import (
+    black_hole,
+    partition,
+    read_only,
+    unsupervised,
+    vip_added,
+    wait_for_term_to_rise,
+)
 from tests.faults.trial import REFUSED, UNAVAILABLE, Trial
 
 pytestmark = pytest.mark.faults
@@ -80,7 +87,7 @@ def follower_mute(zone: Trial):
 def test_a_zone_with_a_fault_is_left_alone(zone: Trial, case: Case):
     containers = zone.lab.containers()
     with zone.writes() as writes:
-        with case.fault(zone):
+        with unsupervised(zone.lab, *zone.lab.running()), case.fault(zone):
             zone.rollout_fails(REFUSED, *case.texts)
         zone.at_rest()
     zone.require_unchanged(writes, containers)

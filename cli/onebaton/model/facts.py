@@ -119,6 +119,7 @@ class FrontEndFacts:
     :param service_ports: name and port of each service at the virtual IP, if it holds that.
     :param down_services: the leader's units that do not run, if it holds the virtual IP.
     :param supervisor: ``None`` in a prediction.
+    :param is_start_pending: ``oned`` is about to start, or waits for the supervisor.
     :param supervisor_actions: the time and the text of the latest ones.
     """
 
@@ -149,6 +150,7 @@ class FrontEndFacts:
     service_ports: tuple[tuple[str, int], ...] = ()
     down_services: tuple[str, ...] = ()
     supervisor: SupervisorState | None = None
+    is_start_pending: bool = False
     supervisor_actions: tuple[tuple[float, str], ...] = ()
 
     @property

@@ -38,7 +38,8 @@ ALARM_MIB, FULL_MIB, ROOM_MIB = 1024, 16, 32
 
 def decide(seen: Observation) -> list[Action]:
     """The actions, in their order."""
-    is_member = seen.mode is Mode.MEMBER and seen.role is not Role.SOLO
+    has_raft = seen.server_id >= 0 and seen.role is not Role.SOLO
+    is_member = seen.mode is Mode.MEMBER and has_raft
     decided: list[Action] = []
     if is_member and seen.process in (Process.RUNNING, Process.SUSPENDED):
         decided += _stop_harm(seen)

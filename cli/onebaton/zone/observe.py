@@ -215,6 +215,8 @@ class Observer:
     def _read_stalled_zone(self, first: str | None) -> Zone | None:
         """The zone in the database of a leader that hangs without a quorum, if there is one.
 
+        A supervisor kills such a leader, and its next start waits for a majority. That counts too.
+
         :param first: node of the last cut-over's first server. Its zone is also taken if that has
             no other server, as in a recovery that was interrupted.
         """
@@ -229,7 +231,8 @@ class Observer:
         for node, seen in facts.items():
             may_lead = seen is not None and seen.holds_vip and seen.oned_active
             may_start = seen is not None and node.spec.name == first and not seen.oned_masked
-            if not (may_lead or may_start):
+            waits = seen is not None and seen.is_start_pending and seen.oned_enabled
+            if not (may_lead or may_start or waits):
                 continue
             try:
                 zone = self.frontends.raft.stored_zone(node.host)
@@ -238,7 +241,8 @@ class Observer:
             listed = {server.address for server in zone.servers}
             # Of two servers the second may run and still not confirm writes.
             lacks_quorum = len(listed) == 2 or len(listed - down) < majority(len(listed))
-            if (may_lead and lacks_quorum) or (may_start and listed == {node.spec.address}):
+            is_alone = listed == {node.spec.address}
+            if waits or (may_lead and lacks_quorum) or (may_start and is_alone):
                 return zone
         return None
 

@@ -6,12 +6,14 @@ Each test starts from the result of the previous one.
 import re
 import signal
 import textwrap
+from collections.abc import Iterator
 
 import pytest
 from tests.e2e.conftest import wait_whole
 from tests.e2e.containers import run_script
 from tests.e2e.lab import ROOT
 from tests.e2e.running import wait_until
+from tests.faults.faults import partition, unsupervised
 from tests.real.administrator import COMMAND_TIMEOUT_S, FAILED, Administrator
 from tests.real.day_two.repository import WRITES_HZ, Repository
 from tests.real.estate import HAND_BUILT, find_hosts
@@ -75,13 +77,36 @@ def test_a_failed_cut(repository: Repository, administrator: Administrator):
     require_healthy(repository, "a")
 
 
+@pytest.fixture
+def _without_supervisors(repository: Repository) -> Iterator[None]:
+    estate = repository.zone.estate
+    with unsupervised(estate, *estate.addresses("a")):
+        yield
+
+
+def test_a_partition(repository: Repository):
+    """The supervisors end it; the page leaves only ``recover``."""
+    site, estate = repository.site, repository.zone.estate
+    former, servers = estate.leader(), estate.addresses("a")
+    spread_logs(site)
+    with partition(estate, former, *{*servers} - {former}):
+        estate.sh(former, UNACCEPTED_WRITE)
+        wait_for_other_leader(estate, former)
+        wait_for_virtual_ip(estate)
+        estate.call(estate.vip, "one.cluster.allocate", "made-without-the-former-leader")
+    wait_whole(estate, "a", timeout_s=TIMEOUT_S)
+    repository.sh("onebaton recover; onebaton verify")
+    clusters = estate.sh(former, "mariadb opennebula --execute 'SELECT name FROM cluster_pool'")
+    assert "made-without-the-former-leader" in clusters
+    assert "never-accepted" not in clusters
+    require_healthy(repository, "a")
+
+
+@pytest.mark.usefixtures("_without_supervisors")
 def test_a_split_brain(repository: Repository):
-    """Without their supervisors, the nodes are like adopted machines."""
     site, estate = repository.site, repository.zone.estate
     former = estate.leader()
     names = {address: estate.name_of(address) for address in estate.addresses("a")}
-    for address in names:
-        estate.sh(address, "systemctl stop onebaton-supervisor")
     spread_logs(site)
     estate.sh(former, PARTITION.format(others=", ".join(names.keys() - {former})))
     estate.sh(former, UNACCEPTED_WRITE)
@@ -102,8 +127,6 @@ def test_a_split_brain(repository: Repository):
     clusters = estate.sh(former, "mariadb opennebula --execute 'SELECT name FROM cluster_pool'")
     assert "made-in-the-partition" in clusters
     assert "never-accepted" not in clusters
-    for address in names:
-        estate.sh(address, "systemctl start onebaton-supervisor")
     require_healthy(repository, "a")
     for name in STOPPED:
         site.complete(operations.resume(site, site.find("vm", name, -1)))

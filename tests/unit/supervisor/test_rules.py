@@ -296,8 +296,8 @@ def observations(**fixed: st.SearchStrategy) -> st.SearchStrategy:
     return st.builds(replace, st.just(FOLLOWER), **(fields | fixed))
 
 
-@given(observations(mode=st.just(Mode.HANDS_OFF)))
-def test_a_planned_step_is_never_hindered(seen: Observation):
+@given(observations(mode=st.just(Mode.HANDS_OFF)) | observations(server_id=st.just(-1)))
+def test_a_planned_step_or_a_server_without_raft_is_never_hindered(seen: Observation):
     assert {*kinds(seen)} <= {actions.Start, actions.Readmit, actions.RaiseAlarm}
 
 

@@ -147,6 +147,17 @@ def test_no_endpoint_answers(cluster):
     assert caught.value.resolution
 
 
+def test_a_zone_whose_last_server_waits_for_its_supervisor_is_read_from_the_database(cluster):
+    stored = observe(cluster).zone
+    for name in cluster.machines:
+        cluster.kill(name)
+    machines = Machines(a1=replace(FACTS, is_start_pending=True))
+    machines.stored_zone = lambda _host: stored
+    world = observe(cluster, frontends=machines)
+    assert (world.zone, world.leader) == (stored, None)
+    assert not world.quorum.holds
+
+
 def test_the_next_endpoint_is_asked_when_the_vip_is_dead(cluster):
     world = observe(cluster, endpoints=[endpoint("10.0.0.99"), endpoint("10.0.0.12")])
     assert len(world.members) == 3

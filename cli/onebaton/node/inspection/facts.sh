@@ -33,7 +33,7 @@ list_services_at() {
     }
     !($2 in listens) || $2 in answers'
 }
-shown=$(systemctl show -p ActiveState,LoadState,UnitFileState "$unit")
+shown=$(systemctl show -p ActiveState,SubState,LoadState,UnitFileState "$unit")
 echo "$shown"
 if [[ $shown == *=deactivating* ]] && [ -z "$(oned_processes)" ]; then echo ended=yes; fi
 printf 'waiting='; waiting_state; echo
