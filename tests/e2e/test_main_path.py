@@ -4,6 +4,7 @@ The commands run as under sudo. Each test starts from the result of the previous
 """
 
 import json
+import time
 from collections.abc import Iterator
 
 import pytest
@@ -53,12 +54,12 @@ def test_a_leader_that_was_cut_off_returns_with_every_write(zone: Lab, renames: 
 
 def test_a_server_returns_after_its_database(zone: Lab, renames: Renames):
     """Without a supervisor, so that ``oned`` ends by itself."""
-    leader = zone.leader()
+    leader, since = zone.leader(), int(time.time())
 
     def restart_mariadb() -> None:
         zone.sh(leader, "systemctl stop onebaton-supervisor mariadb")
-        ended = "journalctl --quiet --unit opennebula --grep 'Deactivated successfully' || true"
-        wait_until("oned's exit with 0", lambda: zone.sh(leader, ended))
+        journal = f"journalctl --quiet --unit opennebula --since @{since}"
+        wait_until("an exit with 0", lambda: "Deactivated successfully" in zone.sh(leader, journal))
         zone.sh(leader, "systemctl start mariadb onebaton-supervisor")
 
     require_survival(zone, renames, restart_mariadb)

@@ -53,8 +53,6 @@ def lab(tmp_path_factory):
         found_zone(lab, host := lab.hosts[0])
         lab.frontends.service.stop(host, mask=True, timeout_s=60)
         NodeDatabase(lab.ssh, host, "opennebula").rows(IN_PROLOG, what="adding a VM")
-        # It would ask the toy API for the Raft status, and that API answers only one call.
-        lab.sh(host, "systemctl disable --now onebaton-supervisor.service")
         lab.install(host, "ruby")
         script = Path(__file__).parent / "scripts/install_toy_drivers.sh"
         run_script(host.name, script, timeout_s=600)

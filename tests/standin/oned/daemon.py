@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import signal
 import socket
@@ -127,7 +128,8 @@ class Daemon:
         os.read(told_to_stop, 1)
         stopping = time.monotonic()
         server.stop()
-        raft.finish()
+        with contextlib.suppress(DatabaseError):
+            raft.finish()
         _sleep_until(stopping + self._delays.stop_delay_s)
         database.close()
         journal.info("ONE", "All modules finalized, exiting.\n")

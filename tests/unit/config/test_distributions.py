@@ -151,7 +151,9 @@ def test_debian_12_adds_nothing_to_the_recipe():
     lists = b"".join((directory / "packages.list").read_bytes() for directory in directories)
     assert files.pop("packages.list") == lists
     added = {name for name in files if not any((at / name).exists() for at in directories)}
-    assert added == {"apt/onebaton.sources", "apt/onebaton.pref"}
+    supervisor = {name for name in added if "/supervisor/" in name}
+    assert added - supervisor == {"apt/onebaton.sources", "apt/onebaton.pref"}
+    assert "files/usr/local/lib/onebaton/supervisor/__main__.py" in supervisor
 
 
 def test_packages_follow_the_system_and_the_platform():
