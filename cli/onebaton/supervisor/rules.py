@@ -88,7 +88,8 @@ def _stop_harm(seen: Observation) -> Iterator[Action]:
         if seen.comparison is not None and seen.comparison.conflict is not None:
             yield actions.Kill(reason="it is starting with records that the zone does not have")
     elif _is_overtaken(seen, seen.log) and Role.LEADER not in seen.roles:
-        yield actions.Kill(reason="it would apply outdated records after the election")
+        # Right after an election, its log and its role can be older than the others' answers.
+        yield actions.Kill(reason="it would apply outdated records", after_s=2 * FRESH_S)
 
 
 def _stop_leader(seen: Observation, log: Log) -> Iterator[Action]:

@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 
 from onebaton.supervisor import actions
 from onebaton.supervisor.model import (
+    FRESH_S,
     Comparison,
     Log,
     Mode,
@@ -183,6 +184,12 @@ def test_a_server_that_has_started_with_such_a_tail_is_killed_before_the_electio
     running = replace(DEPOSED, process=Process.RUNNING)
     assert kinds(running, peers=(refusing(SECOND), later(commit=105))) == [actions.Kill]
     assert kinds(running, peers=(refusing(SECOND), later(commit=104))) == []
+
+
+def test_a_new_leader_is_not_killed_for_what_was_read_before_its_election():
+    before = replace(FOLLOWER, log=replace(FOLLOWER.log, last_index=101, tail_term=TERM))
+    ahead = Peer(THIRD, Status(3, Role.FOLLOWER, TERM + 1, commit=105, log_term=TERM + 1))
+    assert only(before, peers=(refusing(SECOND), ahead)).after_s > FRESH_S
 
 
 def test_a_term_is_lowered_only_if_no_other_server_has_the_vote():
