@@ -17,6 +17,10 @@ ERRORS = (OSError, ValueError, SyntaxError, xmlrpc.client.Error)
 _PORTS = itertools.cycle(range(200, 600))
 
 
+class DeniedError(ValueError):
+    """The server answers with an error, for instance while oneadmin's password is being changed."""
+
+
 def ping(address: str, port: int) -> None:
     """Raise an error unless the server answers. This call needs no login and no database."""
     _post(address, port, xmlrpc.client.dumps(("ping",), "system.methodExist"))
@@ -47,7 +51,7 @@ def _call(address: str, port: int, method: str, *parameters: str) -> ElementTree
     match xmlrpc.client.loads(body.decode())[0]:
         case ([True, str(text), *_],):
             return ElementTree.fromstring(text)  # noqa: S314 - from a server of the zone
-    raise ValueError(f"{method} was refused")
+    raise DeniedError(method)
 
 
 def _post(address: str, port: int, request: str) -> bytes:

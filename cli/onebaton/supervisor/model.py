@@ -39,6 +39,7 @@ class Peer:
     :param is_refusing: its machine runs, but no ``oned`` listens there.
     :param absent_s: since its last answer, its last refusal, and its last packet to this server.
     :param is_isolated: this node's ``oned`` neither calls it nor hears it.
+    :param is_denying: its ``oned`` answers, but does not tell its status.
     :param has_returned: it was silent in the previous observation, and is not in this one.
     """
 
@@ -47,11 +48,12 @@ class Peer:
     is_refusing: bool = False
     absent_s: float = 0.0
     is_isolated: bool = False
+    is_denying: bool = False
     has_returned: bool = False
 
     @property
     def is_silent(self) -> bool:
-        return self.status is None and not self.is_refusing
+        return self.status is None and not (self.is_refusing or self.is_denying)
 
 
 @dataclass(frozen=True, slots=True)

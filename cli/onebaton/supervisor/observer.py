@@ -152,6 +152,7 @@ class Observer:
                 is_refusing=is_fresh and server.is_refusing,
                 absent_s=self._since(address, now, server.answered_at),
                 is_isolated=address in self._machine.firewall.rules.isolated,
+                is_denying=is_fresh and server.is_denying,
                 has_returned=is_fresh and address in were_absent,
             )
 

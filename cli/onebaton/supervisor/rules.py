@@ -95,9 +95,10 @@ def _stop_harm(seen: Observation) -> Iterator[Action]:
 def _stop_leader(seen: Observation, log: Log) -> Iterator[Action]:
     statuses = [peer.status for peer in seen.peers if peer.status is not None]
     loyal = [status for status in statuses if status.term <= log.term]
+    unknown = sum(peer.is_denying for peer in seen.peers)
     if any(status.role is Role.LEADER and status.term > log.term for status in statuses):
         yield actions.Kill(reason="another server leads")
-    elif 1 + len(loyal) < seen.majority and seen.idle_s >= FRESH_S:
+    elif 1 + len(loyal) + unknown < seen.majority and seen.idle_s >= FRESH_S:
         wait_s = CUT_OFF * seen.election_s - FRESH_S
         yield actions.Kill(reason="it leads without a quorum", after_s=wait_s)
     elif log.has_skipped and not seen.has_yielded and len(loyal) == len(seen.peers):

@@ -55,7 +55,7 @@ class ServerWatcher(Watcher):
         self.address, self.port = address, port
         self.known_term: int | None = None
         self.status: Status | None = None
-        self.is_refusing = False
+        self.is_refusing = self.is_denying = False
         self._is_steady = False
         super().__init__()
 
@@ -70,13 +70,14 @@ class ServerWatcher(Watcher):
                 api.ping(self.address, self.port)
             else:
                 self.status = api.read_status(self.address, self.port)
-        except ConnectionRefusedError:
-            self.status, self.is_refusing, self._is_steady = None, True, False
+        except (ConnectionRefusedError, api.DeniedError) as error:
+            self.is_denying = isinstance(error, api.DeniedError)
+            self.status, self.is_refusing, self._is_steady = None, not self.is_denying, False
             return True
         except api.ERRORS:
             self._is_steady = False
             return False
-        self.is_refusing, self._is_steady = False, True
+        self.is_refusing, self.is_denying, self._is_steady = False, False, True
         return True
 
 

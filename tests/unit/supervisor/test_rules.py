@@ -104,6 +104,12 @@ def test_a_leader_whose_followers_have_stopped_is_killed():
     assert kinds(LEADER, peers=(refusing(SECOND), refusing(THIRD)), idle_s=2.0) == [actions.Kill]
 
 
+def test_a_refused_login_says_nothing_about_the_quorum():
+    peers = (Peer(SECOND, is_denying=True), Peer(THIRD, is_denying=True))
+    assert kinds(LEADER, peers=peers, status=None, idle_s=60.0) == []
+    assert kinds(STARTING, peers=peers) == [actions.Start]
+
+
 def test_a_leader_of_an_earlier_term_is_killed_at_once():
     kill = only(LEADER, peers=(peer(SECOND, Role.LEADER, TERM + 1), silent(THIRD, 1.0)))
     assert (type(kill), kill.after_s) == (actions.Kill, 0.0)
