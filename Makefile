@@ -141,7 +141,7 @@ SUMMARY = /^(FAILED|ERROR) tests/ { print } \
 summarize = awk '$(SUMMARY)' $(PARTS)/*; test ! -e $(PARTS)/failed
 
 # The zone has the machine to itself: its elections depend on timing.
-test: setup lint ## Lint; unit, simulation, database and node tests; a roll, a cut-over and a rollback
+test: setup lint ## Lint; unit, simulation, database and node tests; a roll, a cut-over, a rollback and two faults
 	@rm -rf $(PARTS) && mkdir -p $(PARTS)
 	@$(call part,unit,tests/simulation tests/database tests/unit -n 2 $(USUAL))
 	@$(call part,nodes,$(NODE_TESTS) -n 3 $(USUAL))
