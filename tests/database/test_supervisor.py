@@ -45,7 +45,7 @@ def with_log(socket: Path, *records: tuple[int, int]) -> Database:
 def test_the_state_of_a_deposed_leader(socket: Path):
     database = with_log(socket, (1, 1), (2, 1), (2, 0), (3, 0))
     assert database.read_state(0) == (
-        Log(3, 4, last_applied=1, last_index=3, tail_term=2),
+        Log(3, 4, last_applied=1, last_index=3, tail_term=2, last_term=3),
         {4: ENDPOINT},
     )
     assert database.read_tail(1) == {2: 2, 3: 3}
@@ -69,7 +69,7 @@ def test_an_applied_record_is_never_deleted(socket: Path):
 def test_the_term_is_written_as_it_is_read(socket: Path):
     database = with_log(socket, (1, 1))
     database.write_term(2, 0)
-    assert database.read_state(0)[0] == Log(2, 0, last_applied=0, last_index=0)
+    assert database.read_state(0)[0] == Log(2, 0, last_applied=0, last_index=0, last_term=1)
 
 
 def test_a_database_without_a_zone_is_not_taken_for_a_failure_of_mariadb(socket: Path):

@@ -98,6 +98,16 @@ class RefuseCalls(Action):
 
 
 @dataclass(frozen=True, slots=True)
+class Close(Action):
+    what = "refusing the other servers' calls"
+
+
+@dataclass(frozen=True, slots=True)
+class Open(Action):
+    what = "accepting the other servers' calls"
+
+
+@dataclass(frozen=True, slots=True)
 class TakeAddresses(Action):
     what = "adding the virtual IP"
     backs_off = True

@@ -21,7 +21,8 @@ _STATE = """
 SELECT (SELECT body FROM system_attributes WHERE name = 'RAFT_STATE'),
        (SELECT body FROM zone_pool WHERE oid = %s),
        (SELECT MAX(log_index) FROM logdb WHERE applied = 1 AND log_index < %s),
-       (SELECT MAX(log_index) FROM logdb WHERE log_index < %s)"""
+       (SELECT MAX(log_index) FROM logdb WHERE log_index < %s),
+       (SELECT term FROM logdb WHERE log_index < %s ORDER BY log_index DESC LIMIT 1)"""
 _TAIL = """
 SELECT log_index, term FROM logdb WHERE log_index > %s AND log_index < %s
 ORDER BY log_index LIMIT %s"""
@@ -50,7 +51,7 @@ class Database:
 
     def read_state(self, zone_id: int) -> tuple[Log, dict[int, str]]:
         """The log, and the endpoint of each server by its id."""
-        ((raft, zone, applied, last),) = self._run(_STATE, zone_id, NO_INDEX, NO_INDEX)
+        ((raft, zone, applied, last, last_term),) = self._run(_STATE, zone_id, *[NO_INDEX] * 3)
         applied = applied or 0
         try:
             state, listed = ElementTree.fromstring(raft), ElementTree.fromstring(zone)  # noqa: S314 - oned's own
@@ -63,7 +64,8 @@ class Database:
             raise UnreadableError from error
         tail_term = next(iter(self.read_tail(applied, 1).values()), None)
         has_skipped = bool(self._run(_SKIPPED, applied))
-        return Log(term, voted_for, applied, last or 0, tail_term, has_skipped), servers
+        log = Log(term, voted_for, applied, last or 0, tail_term, has_skipped, last_term or 0)
+        return log, servers
 
     def read_tail(self, last_applied: int, count: int = MAX_TAIL) -> dict[int, int]:
         """The term of each record after that one, by index."""

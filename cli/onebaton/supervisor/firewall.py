@@ -17,6 +17,7 @@ class Rules:
     counted: frozenset[str] = frozenset()
     isolated: frozenset[str] = frozenset()
     refused: frozenset[str] = frozenset()
+    is_closed: bool = False
 
     def __str__(self) -> str:
         empty = f"table {TABLE}\ndelete table {TABLE}\n"
@@ -26,10 +27,10 @@ class Rules:
         call = f"tcp dport {ports} tcp sport >= 1024"
         answer = f"tcp sport {ports} tcp dport >= 1024"
         incoming = [f"ip saddr {one} tcp dport {ports} counter" for one in sorted(self.counted)]
-        for one in sorted(self.isolated):
-            incoming.append(f"ip saddr {one} {call} reject with tcp reset")
-            # A late answer becomes a reset. If it were dropped, a call by gRPC would never end.
-            incoming.append(f"ip saddr {one} {answer} tcp flags set rst")
+        unheard = sorted(self.counted if self.is_closed else self.isolated)
+        incoming += [f"ip saddr {one} {call} reject with tcp reset" for one in unheard]
+        # A late answer becomes a reset. If it were dropped, a call by gRPC would never end.
+        incoming += [f"ip saddr {one} {answer} tcp flags set rst" for one in sorted(self.isolated)]
         blocked = sorted(self.isolated | self.refused)
         outgoing = [f"ip daddr {one} {call} reject with tcp reset" for one in blocked]
         lines = [
@@ -45,7 +46,7 @@ class Rules:
 class Firewall:
     rules: Rules = Rules()
 
-    def change(self, **changes: frozenset[str]) -> None:
+    def change(self, **changes: frozenset[str] | bool) -> None:
         """Replace some fields of the rules. That resets the counters."""
         self.write(replace(self.rules, **changes))  # type: ignore[arg-type] # not the ports
 

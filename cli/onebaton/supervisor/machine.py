@@ -50,6 +50,8 @@ class Machine:
                 self.firewall.change(isolated=isolated - {address})
             case actions.RefuseCalls(addresses):
                 self.firewall.change(refused=addresses)
+            case actions.Close() | actions.Open():
+                self.firewall.change(is_closed=isinstance(action, actions.Close))
             case actions.TakeAddresses():
                 for vip, interface in self.settings.vips.items():
                     programs.run("ip", "address", "replace", vip, "dev", interface)

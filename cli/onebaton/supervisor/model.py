@@ -5,6 +5,8 @@ from enum import Enum, IntEnum, auto
 
 #: An answer that is older than this many seconds says nothing about the present.
 FRESH_S = 1.5
+#: A server takes this term from the answer of one that cannot check its login. The next one is 0.
+NO_TERM = 2**32 - 1
 
 
 class Role(IntEnum):
@@ -63,6 +65,7 @@ class Log:
     :param tail_term: the term of the first record after ``last_applied``, if there is one. Those
         records are the *tail*.
     :param has_skipped: the first record of a term was never applied, although later ones were.
+    :param last_term: the term of the record at ``last_index``.
     """
 
     term: int
@@ -71,6 +74,7 @@ class Log:
     last_index: int
     tail_term: int | None = None
     has_skipped: bool = False
+    last_term: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,6 +125,7 @@ class Observation:
     :param has_yielded: it has stepped down for a skipped record, or onebaton has compared its data.
     :param may_have_led: it has led or booted since it last hid its disks.
     :param refused: the servers that this node's ``oned`` cannot call, besides the isolated ones.
+    :param is_closed: no other server can call this node's ``oned``.
     """
 
     mode: Mode
@@ -146,6 +151,7 @@ class Observation:
     may_have_led: bool = False
     is_hiding: bool = False
     refused: frozenset[str] = frozenset()
+    is_closed: bool = False
 
     @property
     def majority(self) -> int:

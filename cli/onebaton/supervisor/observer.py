@@ -95,6 +95,7 @@ class Observer:
             may_have_led=MAY_HAVE_LED.exists() and HIDING_SCRIPT.exists(),
             is_hiding=self._machine.is_hiding,
             refused=self._machine.firewall.rules.refused,
+            is_closed=self._machine.firewall.rules.is_closed,
         )
 
     def _has_skipped(self) -> bool:
@@ -161,7 +162,8 @@ class Observer:
         firewall, addresses = self._machine.firewall, frozenset(one.address for one in servers)
         ports = (self._settings.port, self._settings.grpc_port)
         rules = firewall.rules
-        wanted = Rules(ports, addresses, rules.isolated & addresses, rules.refused & addresses)
+        isolated, refused = rules.isolated & addresses, rules.refused & addresses
+        wanted = Rules(ports, addresses, isolated, refused, rules.is_closed)
         is_quiet = all(now - server.answered_at < 1.0 for server in servers)
         try:
             if rules != wanted:

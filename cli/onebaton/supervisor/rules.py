@@ -18,7 +18,17 @@ from collections.abc import Iterator
 
 from onebaton.supervisor import actions
 from onebaton.supervisor.actions import Action
-from onebaton.supervisor.model import FRESH_S, Log, Mode, Observation, Peer, Process, Role, Status
+from onebaton.supervisor.model import (
+    FRESH_S,
+    NO_TERM,
+    Log,
+    Mode,
+    Observation,
+    Peer,
+    Process,
+    Role,
+    Status,
+)
 
 #: As parts of the election timeout: a peer is isolated, and a server kills its own ``oned``.
 ABSENT, CUT_OFF = 0.6, 0.8
@@ -215,6 +225,21 @@ def _guard_calls(seen: Observation) -> Iterator[Action]:
     refused, reason = _choose_refused(seen)
     if refused != seen.refused:
         yield actions.RefuseCalls(refused, reason=reason)
+    if seen.log is not None:
+        yield from _guard_term(seen, seen.log)
+
+
+def _guard_term(seen: Observation, log: Log) -> Iterator[Action]:
+    """Each caller would take the invalid term too, and the zone's terms would begin again at 0.
+
+    This server learns the right one when it asks another for its vote.
+    """
+    leader = seen.find_leader()
+    is_leaders = leader is not None and leader[1].term == log.term
+    if log.term == NO_TERM and not seen.is_closed:
+        yield actions.Close(reason="this server has taken a failed login for term -1")
+    elif seen.is_closed and (log.last_term < log.term < NO_TERM or is_leaders):
+        yield actions.Open(reason="this server has a valid term")
 
 
 def _is_harmless(seen: Observation, peer: Peer) -> bool:
@@ -245,6 +270,8 @@ def _allow_calls(seen: Observation) -> Iterator[Action]:
     yield from (actions.Readmit(p.address, reason=reason) for p in seen.peers if p.is_isolated)
     if seen.refused:
         yield actions.RefuseCalls(frozenset(), reason=reason)
+    if seen.is_closed:
+        yield actions.Open(reason=reason)
 
 
 # What only the leader has

@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 from onebaton.supervisor import actions
 from onebaton.supervisor.model import (
     FRESH_S,
+    NO_TERM,
     Comparison,
     Log,
     Mode,
@@ -137,6 +138,20 @@ def test_a_server_that_has_skipped_a_record_asks_for_votes_only_if_no_other_wins
     skipped = replace(FOLLOWER, log=replace(FOLLOWER.log, has_skipped=True), peers=peers)
     assert only(skipped, leaderless_s=1.0).addresses == {SECOND, THIRD}
     assert only(skipped, leaderless_s=15.0, refused=frozenset({SECOND, THIRD})).addresses == set()
+
+
+def test_no_other_server_can_take_an_invalid_term_from_this_one():
+    def decide_in(term: int, *, is_closed: bool) -> list[type]:
+        log, peers = Log(term, -1, 100, 100, last_term=TERM), (refusing(SECOND), peer(THIRD))
+        return kinds(FOLLOWER, log=log, peers=peers, is_closed=is_closed)
+
+    assert decide_in(NO_TERM, is_closed=False) == [actions.Close]
+    for term in (NO_TERM, 0, TERM):
+        assert decide_in(term, is_closed=True) == []
+    assert decide_in(TERM + 1, is_closed=True) == [actions.Open]
+    following = Log(TERM, 2, 100, 100, last_term=TERM)
+    assert kinds(FOLLOWER, log=following, is_closed=True) == [actions.Open]
+    assert decide_in(TERM - 1, is_closed=False) == []  # a server that was just seeded
 
 
 def test_a_candidate_does_not_wait_for_a_silent_server():
