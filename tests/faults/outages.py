@@ -14,6 +14,11 @@ Outage = Callable[[Lab, str, float], None]
 UNITS = {"oned": "opennebula", "MariaDB": "mariadb", "supervisor": "onebaton-supervisor"}
 #: The hosts keep their nodes' volumes on a file system of this size.
 VOLUMES, VOLUMES_SIZE = "/var/lib/containers/storage/volumes", "4g"
+STUCK_DRIVER = """
+(trap '' TERM; exec setsid sleep 120) </dev/null >/dev/null 2>&1 &
+find /sys/fs/cgroup -path '*/opennebula.service/cgroup.procs' |
+  while read -r members; do echo $! >"$members"; done
+"""
 
 
 def cut_off(lab: Lab, address: str, seconds: float, **direction: bool) -> None:
@@ -28,6 +33,12 @@ def _signal(lab: Lab, address: str, unit: str, signal: str) -> None:
 
 def kill(unit: str, lab: Lab, address: str, _seconds: float) -> None:
     _signal(lab, address, unit, "KILL")
+
+
+def kill_oned_before_its_driver(lab: Lab, address: str, seconds: float) -> None:
+    """One of the unit's processes outlives ``oned``, and ignores SIGTERM."""
+    lab.sh(address, STUCK_DRIVER)
+    kill(UNITS["oned"], lab, address, seconds)
 
 
 def freeze(unit: str, lab: Lab, address: str, seconds: float) -> None:
@@ -70,6 +81,7 @@ OUTAGES: dict[str, tuple[Outage, float, float]] = {
     "partition, it speaks": (partial(cut_off, speaks=True), 8, 20),
     **{f"killed {name}": (partial(kill, unit), 0, 0) for name, unit in UNITS.items()},
     **{f"frozen {name}": (partial(freeze, unit), 3, 25) for name, unit in UNITS.items()},
+    "killed oned, with a stuck driver": (kill_oned_before_its_driver, 0, 0),
     "killed node": (kill_node, 0, 0),
     "frozen node": (freeze_node, 3, 25),
     "full disk": (fill_disk, 10, 25),

@@ -51,6 +51,11 @@ class Wait(Action):
 
 
 @dataclass(frozen=True, slots=True)
+class KillRemains(Action):
+    what = "killing the remaining processes of opennebula.service"
+
+
+@dataclass(frozen=True, slots=True)
 class Reload(Action):
     what = "reloading systemd"
 

@@ -38,6 +38,8 @@ class Machine:
                 _kill_oned()
             case actions.Start():
                 GATE.unlink(missing_ok=True)
+            case actions.KillRemains() if not read_units().pid:
+                programs.run("systemctl", "kill", "--signal=KILL", ONED, check=False)
             case actions.Reload():
                 programs.run("systemctl", "daemon-reload")
             case actions.DeleteRecords(first) if is_at_gate():

@@ -38,6 +38,8 @@ HOOK_S = 2.0
 GRACE_S = 10.0
 #: With a tail, a start waits this long for the others' election; if they need it, only briefly.
 ELECTION_PATIENCE_S, NEEDED_S = 20.0, 3.0
+#: The drivers get this long to end after ``oned``.
+REMAINS_S = 5.0
 #: A start waits this long for the node to hide its disks.
 HIDING_S = 60.0
 #: A server that has skipped a record asks for no votes for this many election timeouts.
@@ -59,7 +61,9 @@ def decide(seen: Observation) -> list[Action]:
     if seen.process is Process.AT_GATE:
         decided += _prepare_start(seen) if is_member else [actions.Start(reason="it is asked to")]
     if is_member and seen.process is Process.ENDED:
-        # With version 1 of control groups, systemd in a container would wait for 90 s.
+        # systemd would wait 90 s for a driver that hangs. With version 1 of control groups, it does
+        # so in a container even if none is left.
+        decided.append(actions.KillRemains(reason="oned has ended", after_s=REMAINS_S))
         decided.append(actions.Reload(reason="it has not noticed the end of oned", after_s=1.0))
     if is_member or seen.mode is Mode.RETIRED:
         decided += _follow_role(seen)

@@ -227,6 +227,11 @@ def test_a_start_waits_for_the_database_the_majority_and_free_space():
     assert kinds(STARTING, free_mib=1) == [actions.Wait, actions.RaiseAlarm]
 
 
+def test_a_driver_that_outlives_oned_does_not_delay_its_start():
+    assert kinds(STARTING, process=Process.ENDED) == [actions.KillRemains, actions.Reload]
+    assert kinds(STARTING, process=Process.ENDED, mode=Mode.RETIRED) == []
+
+
 def test_a_zone_that_was_switched_off_starts():
     assert kinds(DEPOSED, peers=(refusing(SECOND), refusing(THIRD))) == [actions.Start]
 
