@@ -172,8 +172,10 @@ def _prepare_voter(seen: Observation, log: Log) -> Action:
         return actions.Start(reason="no server leads", after_s=FRESH_S)
     if _is_overtaken(seen, log):
         return actions.DeleteRecords(log.last_applied + 1, reason="the zone has later records")
+    # A server with an invalid term waits to learn the right one, perhaps from this server.
+    voters = [one for one in seen.statuses.values() if one.log_term <= one.term < NO_TERM]
     could_vote = sum(not peer.is_silent for peer in seen.peers) >= seen.majority
-    if len(seen.statuses) >= seen.majority or (could_vote and _list_later(seen, log)):
+    if len(voters) >= seen.majority or (could_vote and _list_later(seen, log)):
         return actions.Start(reason="the others elect no leader", after_s=ELECTION_PATIENCE_S)
     # The tail may have acknowledged writes, which only this server and a lost one have.
     return actions.Start(reason="an election needs it, with its whole log", after_s=NEEDED_S)

@@ -19,7 +19,7 @@ from onebaton.supervisor.model import (
     Role,
     Status,
 )
-from onebaton.supervisor.rules import decide, find_conflict
+from onebaton.supervisor.rules import ELECTION_PATIENCE_S, NEEDED_S, decide, find_conflict
 
 OWN, SECOND, THIRD = "10.0.0.1", "10.0.0.2", "10.0.0.3"
 TERM = 7
@@ -152,6 +152,17 @@ def test_no_other_server_can_take_an_invalid_term_from_this_one():
     following = Log(TERM, 2, 100, 100, last_term=TERM)
     assert kinds(FOLLOWER, log=following, is_closed=True) == [actions.Open]
     assert decide_in(TERM - 1, is_closed=False) == []  # a server that was just seeded
+
+
+@pytest.mark.parametrize("term", [NO_TERM, 0])
+def test_a_start_does_not_wait_for_an_election_among_invalid_terms(term):
+    def wait_with(term: int) -> float:
+        second = Peer(SECOND, Status(2, Role.CANDIDATE, term, log_term=TERM - 1))
+        third = Peer(THIRD, Status(3, Role.FOLLOWER, TERM, log_term=TERM - 1))
+        return only(DEPOSED, peers=(second, third)).after_s
+
+    assert wait_with(term) == NEEDED_S
+    assert wait_with(TERM) == ELECTION_PATIENCE_S
 
 
 def test_a_candidate_does_not_wait_for_a_silent_server():
