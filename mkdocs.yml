@@ -61,6 +61,7 @@ nav:
       - Emergencies: emergencies.md
       - Troubleshooting: troubleshooting.md
       - The supervisor: supervisor.md
+      - Servers whose data differ: divergence.md
       - Doctor and drift: health.md
       - Day-two operations: day-two.md
       - One run at a time: locking.md

@@ -4,7 +4,7 @@ import contextlib
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
-from functools import cached_property
+from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
@@ -15,6 +15,9 @@ from onebaton.config.schema import BackupConfig, ClusterConfig
 from onebaton.config.types import SecretSource, secrets_in
 from onebaton.definition.platform import with_revisions
 from onebaton.definition.records import Definitions
+from onebaton.divergence.adapter import SshDatabases
+from onebaton.divergence.check import DivergenceCheck
+from onebaton.divergence.ports import Databases
 from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.federation.api import OneFederation
 from onebaton.federation.master import Master
@@ -70,7 +73,6 @@ from onebaton.state.store import DirectoryStore
 from onebaton.state.zone_lock import ZoneLock
 from onebaton.views import WorkloadsView
 from onebaton.zone.api import OneZone, session_of
-from onebaton.zone.divergence import DivergenceCheck
 from onebaton.zone.probe import Probe
 from onebaton.zone.service_probe import ServiceProbe
 from onebaton.zone.services import ServiceClient
@@ -242,7 +244,15 @@ class Context(contextlib.ExitStack):
 
     @cached_property
     def divergence(self) -> DivergenceCheck:
-        return DivergenceCheck(self.frontends.raft)
+        return DivergenceCheck(self.databases, self.reporter, lambda: self.zone_lock is not None)
+
+    @cached_property
+    def databases(self) -> Databases:
+        return SshDatabases(self.ssh, self.config.database.name, self.config.deadline_factor)
+
+    def execute_sql(self, endpoint: str, statement: str) -> None:
+        """Run a statement through Raft, on all servers of this zone."""
+        self.open_api(60.0).request(endpoint, "system.sql", statement, False)
 
     @cached_property
     def observation_retry(self) -> ObservationRetry:
@@ -456,9 +466,7 @@ class Context(contextlib.ExitStack):
 
     @cached_property
     def repairer(self) -> Repairer:
-        def execute(statement: str) -> None:
-            self.open_api(60.0).request(self.vip_endpoint, "system.sql", statement, False)
-
+        execute = partial(self.execute_sql, self.vip_endpoint)
         return Repairer(self._new_nodes, execute, self.reporter.progress)
 
     @cached_property

@@ -46,7 +46,7 @@ GROUPS = {
         "park": ("servers", "take a server out of service; its id is kept"),
         "unpark": ("servers", "return a parked server to service"),
         "replace": ("servers", "replace a failed or suspect node by a new one from the same image"),
-        "recover": ("servers", "complete, repeat or fail operations that a failover interrupted"),
+        "recover": ("servers", "repair the zone after a fault: servers, data and operations"),
         "fsck": ("health", "check the database of the running zone, and repair its counters"),
         "exec": ("health", "run a command on the leader, such as onevm list"),
     },

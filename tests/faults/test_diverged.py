@@ -38,14 +38,14 @@ def test_marks_with_equal_data_stop_no_roll_and_are_not_inherited(zone: Trial):
 
 
 def test_a_server_that_passed_over_a_record(zone: Trial):
-    """As the facts of ``test_traps.py`` leave it: named, not copied from, and seeded anew."""
+    """As the facts of ``test_traps.py`` leave it: named, not copied from, and repaired."""
     changed = zone.follower()
     containers = zone.lab.containers()
     with zone.writes() as writes:
         time.sleep(WRITTEN_S)
     change_alone(zone, changed, f"{MARK}; DELETE FROM document_pool ORDER BY oid DESC LIMIT 1")
     assert list(find_marked(zone.lab).values()) == [changed]
-    zone.rollout_fails(REFUSED, "diverged from the zone's", "document_pool", "onebaton unpark")
+    zone.rollout_fails(REFUSED, "diverged from the zone's", "document_pool", "onebaton recover")
     assert zone.lab.containers() == containers
     heal_diverged(zone.lab)
     zone.require_unchanged(writes, containers)
@@ -61,12 +61,8 @@ def test_a_follower_that_differs_without_a_trace(zone: Trial):
     change_alone(
         zone, source, "UPDATE document_pool SET name = 'another' ORDER BY oid DESC LIMIT 1"
     )
-    told = zone.rollout_fails(FAILED, "differ at log index", "document_pool", "Nothing was copied")
-    name = zone.lab.name_of(source)
-    assert f"`onebaton park {name}`, drop its database, then `onebaton unpark {name}`" in told.err
-    zone.lab.onebaton("park", name)
-    zone.lab.sh(source, "mariadb -e 'DROP DATABASE opennebula'")
-    zone.lab.onebaton("unpark", name)
+    zone.rollout_fails(FAILED, "differ at log index", "document_pool", "onebaton recover")
+    zone.lab.onebaton("recover", "--yes")
     zone.lab.require_none_lost(zone.lab.addresses(zone.generation), writes.traffic)
     zone.rollout_ends()
     zone.require_end(writes)

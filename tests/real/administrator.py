@@ -40,7 +40,7 @@ class Administrator:
 
     def onebaton(self, *words: str, status: int = 0) -> Outcome:
         """Run a command on the cluster, and require its exit status."""
-        return self._run(self.estate.command(*words), status)
+        return self.run_command(self.estate.command(*words), status)
 
     def run(self, *words: str) -> Outcome:
         """Run a command whose exit status does not matter."""
@@ -92,7 +92,7 @@ class Administrator:
         :param upgrades_hosts: keep that section; without it, the file is as older ones are.
         """
         estate = self.estate
-        outcome = self._run(self.adopt_command(*options), status=0)
+        outcome = self.run_command(self.adopt_command(*options), status=0)
         password = estate.folder / "backup_password"
         password.touch(0o600)
         password.write_text(secrets.token_hex(16))
@@ -153,7 +153,7 @@ class Administrator:
         yield settings
         yaml.dump(settings, self.config)
 
-    def _run(self, argv: list[str], status: int) -> Outcome:
+    def run_command(self, argv: list[str], status: int = 0) -> Outcome:
         return self.record(argv, run(argv, timeout_s=COMMAND_TIMEOUT_S), status=status)
 
     def record(self, argv: list[str], outcome: Outcome, *, status: int) -> Outcome:

@@ -1,7 +1,8 @@
 """``python -m tests.simulation --seeds 0:20000``: plays schedules and prints those that fail.
 
 ``--seed N`` plays one, with its schedule and how the tool ended each time. With ``--sequences``,
-each seed is one of the random sequences of commands among users' disks.
+each seed is one of the random sequences of commands among users' disks. With ``--remedies``,
+an operator follows the printed advice in a zone with random troubles.
 """
 
 import argparse
@@ -20,6 +21,7 @@ from tests.fakes.simulated.tool import AtOnce
 from tests.simulation.playing import Outcome, play
 from tests.simulation.playing_federation import play_federated
 from tests.simulation.playing_hosts import EVERY, play_hosts
+from tests.simulation.playing_remedies import play_remedies
 from tests.simulation.playing_rollback import play_rollback
 from tests.simulation.playing_sequences import play_sequence
 from tests.simulation.schedules import drawn
@@ -64,6 +66,8 @@ def play_seed(seed: int, *tell: Callable[[str], None], kind: str) -> list[Outcom
     if kind == "sequences":
         done = play_sequence(seed, *tell)
         return [Outcome(end="ended early" if done["ended early"] else "complete", fallen=done)]
+    if kind == "remedies":
+        return [Outcome(end="healthy", fallen=play_remedies(seed, *tell))]
     if kind == "federated":
         return [play_federated(seed, *tell)]
     front_ends = play(drawn(seed), *tell)
@@ -163,7 +167,11 @@ def main() -> int:
     parser.add_argument("--seeds", default="0:20000", help="first:last+1")
     parser.add_argument("--jobs", type=int, default=os.cpu_count())
     parser.add_argument("--stop-after", type=int, default=20)
-    for kind, text in (("federated", "as a master or a slave"), ("sequences", "of commands")):
+    for kind, text in (
+        ("federated", "as a master or a slave"),
+        ("sequences", "of commands"),
+        ("remedies", "as an operator who follows them"),
+    ):
         parser.add_argument(f"--{kind}", dest="kind", action="store_const", const=kind, help=text)
     given = parser.parse_args()
     if given.seed is not None:

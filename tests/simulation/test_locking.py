@@ -20,6 +20,7 @@ from tests.simulation.test_handover import HOURS, require_handed_over
 from tests.simulation.test_operations import CHANGES, begin_at
 
 from onebaton.errors import Status, StepFailedError
+from onebaton.rollout.steps.files import FileHandOver
 from onebaton.state.journal import Journal
 from onebaton.state.lock import YOUNG_S, this_process
 from onebaton.state.zone_lock import TRUSTED_S, LockRecord, read_owners
@@ -257,6 +258,22 @@ def test_a_lock_that_is_lost_within_the_step_stops_no_leader(site: Site, is_cut,
     assert site.first.run("rollout") == Status.LOCKED, site.first.err
     assert (site.cluster.leader.machine, site.cluster.elections) == ("z-a1", [])
     assert len(site.list_owners()) == 6
+
+
+@pytest.mark.parametrize("way", ["switchover", "cut-over", "rollback"])
+def test_a_lock_that_is_lost_in_the_last_moment_stops_no_leader(site: Site, way, monkeypatch):
+    """The lock was checked seconds ago, when the scheduler was paused."""
+    words = ["switchover"] if way == "switchover" else ["rollout"]
+    if way != "switchover":
+        site.choose_next_schema()
+    if way == "rollback":
+        assert site.first.run("rollout") == 0, site.first.err
+        words = ["rollback", "--yes"]
+    leader, elections = site.cluster.leader, [*site.cluster.elections]
+    last_look = "catch_up" if way == "switchover" else "require_little_left"
+    monkeypatch.setattr(FileHandOver, last_look, lambda *_: site.leave_lock())
+    assert site.first.run(*words) == Status.LOCKED, site.first.err
+    assert (site.cluster.leader, site.cluster.elections) == (leader, elections)
 
 
 def test_a_run_that_stalls_in_a_rollback_asks_again_before_it_releases(site: Site):

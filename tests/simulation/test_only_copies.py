@@ -275,6 +275,13 @@ def test_a_disk_that_cannot_be_moved_is_given_up_only_by_name(zone):
     assert zone.run("replace", "z-a1", "--yes", "--accept-loss", "vm:12") == 0, zone.err
 
 
+@pytest.mark.parametrize("pattern", ["*", "vm:*", "vm:1*"])
+def test_no_pattern_gives_up_a_disk(zone, pattern):
+    undeploy(zone.cluster, "z-a1")
+    zone.cluster.switch_off("z-a1")
+    zone.refused("replace", "z-a1", "--yes", "--accept-loss", pattern, naming="--accept-loss vm:12")
+
+
 def test_an_unreachable_machine_is_replaced_once_its_disks_are_given_up(zone):
     undeploy(zone.cluster, "z-a1")
     zone.cluster.switch_off("z-a1")

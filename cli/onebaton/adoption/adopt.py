@@ -1,12 +1,13 @@
 """Adopts a zone: reads it, then writes its ``cluster.yaml`` and the files that it names."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from urllib.parse import urlsplit
 
 from onebaton import shell
+from onebaton.adoption.data import compare_servers
 from onebaton.adoption.document import Draft
 from onebaton.adoption.draft import describe, platform_of
 from onebaton.adoption.foreign import read_key
@@ -49,6 +50,7 @@ class Adopted:
     """The files written. ``baked`` has the paths that were copied into ``directory``.
 
     :param software: what ``cloud/host_software.sh`` has answered on each hypervisor.
+    :param unequal: the servers that lack a write, or may lack one.
     """
 
     draft: Draft
@@ -57,6 +59,7 @@ class Adopted:
     baked: list[str]
     needs_rehearsal: bool
     software: Mapping[str, tuple[int, str]]
+    unequal: Sequence[Finding] = ()
 
 
 def adopt_zone(
@@ -108,6 +111,7 @@ def adopt_zone(
             hypervisors = examine_hypervisors(api, access.endpoint, ssh, found.host, subnet)
             found = replace(found, hypervisors=hypervisors)
         draft = describe(found, platform, base, target, hosting)
+        unequal = compare_servers(ssh, found, reporter)
         if reasons and platform == "kvm":
             draft.notes.append(f"the front-ends cannot host the new nodes: {explain(reasons[0])}")
         entries = [str(entry.value) for entry in draft.proposals if entry.key == "baked"]
@@ -122,7 +126,7 @@ def adopt_zone(
     module = write_module(out.with_name("module")) if platform == "module" else None
     is_new_series = version_key(draft.version)[:2] != version_key(installed)[:2]
     needs_rehearsal = is_new_series or len(found.zone.servers) == 1
-    return Adopted(draft, module, directory, baked, needs_rehearsal, software)
+    return Adopted(draft, module, directory, baked, needs_rehearsal, software, unequal)
 
 
 def _write_changes(

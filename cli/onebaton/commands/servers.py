@@ -79,14 +79,28 @@ def recover(
             "repeated.",
         ),
     ] = None,
+    use_row: Annotated[
+        list[str] | None,
+        Option(
+            metavar="ROW@SOURCE",
+            help="Give all servers this version of a row that needs your decision, as in "
+            "vm_pool:12@prod-a2. The source is a server, or `log`. `*` matches several rows. Can "
+            "be repeated.",
+        ),
+    ] = None,
 ) -> Answer:
-    """Complete, repeat or fail the operations that a failover has interrupted.
+    """Repair the zone after a fault: stopped servers, differing data, interrupted operations.
+
+    If the zone has no quorum, it starts the servers that have merely stopped. It compares the
+    servers' databases, and repairs the rows that a skipped log record explains. It asks about any
+    other row, and saves every version that it replaces.
 
     It delivers the results of drivers that have outlived a planned leader change, and gives the
     leader the current disks and images from the other front-ends. Then it inspects the hosts and
     datastores of each VM, image, backup job and service that a former leader left in a transient
     state. Operations of the present leader are not touched. onebaton asks before it acts on an
-    operation that began more than a day ago. The exit status is 1 if an operation or a disk needs
-    your decision.
+    operation that began more than a day ago. The exit status is 1 if a row, an operation or a disk
+    needs your decision.
     """
-    return Answer(usecases.recover.recover_operations(call.obj, use_copy or (), discard_copy or ()))
+    chosen = use_copy or (), discard_copy or (), use_row or ()
+    return Answer(usecases.recover.recover(call.obj, *chosen))

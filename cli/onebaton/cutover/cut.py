@@ -70,10 +70,12 @@ class Cut:
             )
             try:
                 recheck()
+                self.method.prepare_election()
+                # Any of these may have stalled for long enough for another run to take the lock.
+                self.ctx.require_lock_now()
             except OnebatonError:
                 on_each(self.old.hosts, self.ctx.cutover.auto_restart.cancel_auto_restart)
                 raise
-            self.method.prepare_election()
             self.downtime.begin()
             self.execute_cut()
 

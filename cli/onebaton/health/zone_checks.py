@@ -146,7 +146,7 @@ def strays(case: DoctorInputs) -> Iterator[Finding]:
 
 @check("log", because="a deposed leader may silently apply a write that no other server confirmed")
 def log(case: DoctorInputs) -> Iterator[Finding]:
-    """A server with an unapplied mark in its log has the same tables as another."""
+    """All servers have the same data, and every write of the log."""
     yield from from_gate(gates.no_skipped_records(case.situation))
     applied = case.facts(lambda facts: facts.database.last_applied if facts.database else None)
     yield from case.others_unknown(applied, "its logdb could not be read")

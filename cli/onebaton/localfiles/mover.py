@@ -64,7 +64,8 @@ class Mover:
         self.reporter.note(text)
 
     def accepts(self, loss: str) -> bool:
-        return is_accepted(loss, self.accepted)
+        """A disk or an image has to be named: no pattern gives one up."""
+        return is_accepted(loss, [word for word in self.accepted if "*" not in word])
 
     def survey(self, machines: Machines) -> Survey:
         """List all machines; raises an error unless the leader's files and database were read."""

@@ -36,7 +36,7 @@ class LogPosition:
         after it, never after ``last_index`` (docs/opennebula.md, "Joining").
     :param term: of the record at ``last_index``.
     :param passed_over: highest record before ``last_applied`` that is marked as unapplied. Only the
-        tables tell whether the database lacks that write (``zone/divergence.py``).
+        tables tell whether the database lacks that write (``divergence/check.py``).
     """
 
     last_index: int

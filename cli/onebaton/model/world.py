@@ -23,19 +23,18 @@ class Health(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Comparison:
-    """A server's tables against those of ``other``, at one log index.
+    """A server's data against the other servers', and against the log.
 
-    :param tables: those that differ.
-    :param problem: why they could not be compared.
+    :param rows: the rows and tables in which it lacks a write, or may lack one.
+    :param problem: why it could not be compared completely.
     """
 
-    other: str = ""
-    tables: tuple[str, ...] = ()
+    rows: tuple[str, ...] = ()
     problem: str = ""
 
     @property
     def is_equal(self) -> bool:
-        return not self.tables and not self.problem
+        return not self.rows and not self.problem
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,7 +45,7 @@ class Member:
     :param lag: records behind the leader; ``None`` if unknown.
     :param node: the node at its address; ``None`` for a machine that onebaton did not create.
     :param facts: ``None`` if ssh did not answer.
-    :param comparison: made only if its log has an unapplied mark.
+    :param comparison: ``None`` unless a log has an unapplied mark, or the command compares all.
     """
 
     server: Server
@@ -66,8 +65,12 @@ class Member:
 
     @property
     def has_diverged(self) -> bool:
-        """Whether its tables are known to differ from another server's."""
-        return self.comparison is not None and bool(self.comparison.tables)
+        """Whether its data are known to differ from the zone's."""
+        return self.comparison is not None and bool(self.comparison.rows)
+
+    @property
+    def may_lack_write(self) -> bool:
+        return self.passed_over is not None or self.has_diverged
 
     @property
     def is_leader(self) -> bool:

@@ -211,6 +211,9 @@ def _member_row(member: Member) -> MemberRow:
         units = " ".join(facts.down_services)
         health = Health.UNHEALTHY
         problem = f"it leads without its services: read `systemctl status {units}` there"
+    if health is Health.HEALTHY and member.passed_over is not None:
+        health = Health.UNKNOWN
+        problem = f"it may have skipped log record {member.passed_over}: run `onebaton recover`"
     return MemberRow(
         id=member.server.id,
         name=member.server.name,
@@ -265,7 +268,7 @@ def _leader_problems(world: World) -> Iterator[str]:
         remedy = (
             "the command that was adding a server recovers it, without a loss of writes"
             if len(world.members) == 2
-            else "start the servers that are down"
+            else "`onebaton recover` starts the servers that have merely stopped"
         )
         yield f"{stalled.server.name} leads without a quorum, and accepts no writes: {remedy}"
     elif not leaders:

@@ -213,9 +213,9 @@ def _transfer_last_writes(
         if (source := switch.new.find_complete(leader)) is None:
             raise StepFailedError(
                 "no readable new database is known to have every acknowledged write",
-                resolution="Recover the new servers' machines and MariaDB, then run the same "
-                "command again. To roll back without the writes: onebaton rollback "
-                "--discard-writes",
+                resolution="Start the new servers' machines and MariaDB, and run `onebaton "
+                "recover`. Then run the same command again. To roll back without the writes: "
+                "onebaton rollback --discard-writes",
             )
         with in_background(partial(conversion.copy_secrets, source)) as secrets:
             conversion.follow(source, timeout_s=limit_s)

@@ -38,7 +38,7 @@ class Switch:
         This precedes the stop of the new servers, so that a run that resumes observes the old
         generation.
         """
-        self.ctx.require_lock()
+        self.ctx.require_lock_now()
         if self.record.state is not CutoverState.ROLLING_BACK:
             self.ctx.role.prepare_rollback(self.record, self.old.hosts)
         has_decision = method is RollbackMethod.KEEP

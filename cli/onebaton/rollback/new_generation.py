@@ -112,13 +112,19 @@ class NewGeneration:
         logs = {host: log for host, log in answers.items() if isinstance(log, LogPosition)}
         if len(logs) < majority(len(self.servers)):
             return None
-        # A server with an unapplied mark may lack a write. Clients have seen the leader's data.
-        trusted = {h for h, log in logs.items() if h == preferred or log.passed_over is None}
-        newest = max(logs, key=lambda h: (logs[h].last_applied, h in trusted, h == preferred))
-        if len(logs) == len(self.servers):
-            return newest
+        # The harmless marks were cleared, so a server with a mark may lack a write.
+        trusted = [host for host, log in logs.items() if log.passed_over is None]
+
+        def rank(host: SshTarget) -> tuple[int, bool, bool]:
+            return logs[host].last_applied, host in trusted, host == preferred
+
+        newest = max(logs, key=rank)
         is_all_applied = all(log.last_index <= logs[newest].last_applied for log in logs.values())
-        return newest if is_all_applied and newest in trusted else None
+        if not trusted or not (is_all_applied or len(logs) == len(self.servers)):
+            return None
+        if (source := max(trusted, key=rank)) != newest:
+            self.ctx.frontends.raft.ship_log(newest, source)
+        return source
 
     def list_unparked(self) -> dict[Server, SshTarget]:
         facts = on_each([*self.members.values()], self.ctx.frontends.facts)

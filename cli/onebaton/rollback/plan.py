@@ -15,7 +15,6 @@ from onebaton.rollback.sides import new_machines
 from onebaton.rollback.step import RollBack
 from onebaton.rollback.undo import ReturnToNew
 from onebaton.rollout.plan import Plan, Transition
-from onebaton.zone.divergence import require_sound_leader
 
 
 def plan_rollback(
@@ -58,15 +57,6 @@ def require_possible(world: World) -> CutoverRecord:
     found = [*_changed_old_servers(world, last_cutover), *_unstoppable(world, last_cutover)]
     refuse_if_any(world.zone.name, found, retry_command="onebaton rollback")
     return last_cutover
-
-
-def refuse_diverged_leader(world: World) -> None:
-    """The writes since the cut are taken from the leader, so it must not lack any.
-
-    A comparison that was not possible does not refuse: a rollback is for a zone that is unwell.
-    """
-    if world.leader is not None and world.leader.has_diverged:
-        require_sound_leader(world, "onebaton rollback", "The writes are then taken from there.")
 
 
 def choose_rollback(world: World) -> RollBack:

@@ -10,6 +10,7 @@ that state (``Situation.interrupted``, ``exchanged``, ``handing_over``), so that
 import re
 from collections.abc import Callable, Collection, Iterator
 
+from onebaton.divergence.findings import check_data
 from onebaton.model.facts import CORRUPTION_REMEDY, describe_bound
 from onebaton.model.federation import warn_of_repeated_deletion
 from onebaton.model.finding import Finding, refuse_if_any
@@ -21,12 +22,14 @@ from onebaton.rollout.observed import is_machine_gone, is_stopped_and_masked, pa
 from onebaton.rollout.seeds import estimate_seed_s, find_log_window, is_seeded
 from onebaton.rollout.situation import Situation
 from onebaton.util.plural import plural
-from onebaton.zone.divergence import check_data
 
 Gate = Callable[[Situation], Iterator[Finding]]
 
 OTHER_STRATEGY = "Set rollout.strategy to surge or one-by-one for this rollout."
-STOP_TO_RESEED = "Stop opennebula.service on it and run the same command again to reseed it."
+START_STOPPED = (
+    "Start the machines that are off, and MariaDB where it is down. Then `onebaton recover` starts "
+    "the servers that have merely stopped."
+)
 FINALIZE_OR_UNDO = "Finalize the cut-over (`onebaton finalize`), or undo it (`onebaton rollback`)."
 
 
@@ -59,12 +62,11 @@ def one_leader(situation: Situation) -> Iterator[Finding]:
             "no-leader",
             "the zone has no leader",
             ", ".join(answers),
-            "Start the servers that are down, and wait for an election."
-            f"{_how_to_unmask(situation)}",
+            f"{START_STOPPED}{_how_to_start_others(situation)}",
         )
 
 
-def _how_to_unmask(situation: Situation) -> str:
+def _how_to_start_others(situation: Situation) -> str:
     if twice := {m.server.name for m in situation.world.members if _is_listed_twice(situation, m)}:
         return f" Do not start {', '.join(sorted(twice))}, which the zone lists more than once."
     masked = [m.host.name for m in situation.world.members if is_stopped_and_masked(m)]
@@ -128,8 +130,7 @@ def quorum_holds(situation: Situation) -> Iterator[Finding]:
             "no-quorum",
             "no quorum",
             str(situation.quorum),
-            "Start servers until a majority of those listed is "
-            f"healthy.{_how_to_unmask(situation)}",
+            f"{START_STOPPED}{_how_to_start_others(situation)}",
         )
 
 
@@ -251,7 +252,7 @@ def unhealthy(situation: Situation) -> Iterator[tuple[Member, Finding]]:
                 "server-unhealthy",
                 f"server {member.server.id} ({member.server.name}) {how}",
                 member.problem or seen,
-                _how_to_heal(situation, member),
+                how_to_heal(situation, member),
             ),
         )
 
@@ -293,7 +294,7 @@ def _listed_twice_finding(situation: Situation, member: Member) -> Finding:
     )
 
 
-def _how_to_heal(situation: Situation, member: Member) -> str:
+def how_to_heal(situation: Situation, member: Member) -> str:
     if situation.swaps and is_stopped_and_masked(member):
         return (
             "A swap stopped this server. You can start it again: `systemctl unmask opennebula && "
@@ -305,14 +306,21 @@ def _how_to_heal(situation: Situation, member: Member) -> str:
     if node is None and situation.desired.names(member.server) and is_machine_gone(member):
         gone = "The platform has no machine for it."
         return f"{gone} In an unfinished rollout: {command}; otherwise {remove}"
+    start = "Start opennebula.service there"
+    if (log := member.facts and member.facts.database) and log.last_index > log.last_applied:
+        # oned would apply these records, even if the zone has replaced them.
+        name = member.host.name
+        start = (
+            f"Start it with the zone's log: `onebaton park {name}`, then `onebaton unpark {name}`"
+        )
     if node is None:
-        return f"Start opennebula.service there; or stop and mask it, then {remove}"
+        return f"{start}; or stop and mask it, then {remove}"
     if node.state is NodeState.VANISHED:
         return f"The platform no longer has its machine: {command}."
     if node.state is NodeState.STOPPED:
         return f"Its machine is switched off: switch it on. If it is lost: {command}."
     first = "switch it off, then " if situation.new and situation.old else ""
-    return f"Start opennebula.service there. If the machine is lost: {first}{command}."
+    return f"{start}. If the machine is lost: {first}{command}."
 
 
 def parked_finding(member: Member) -> Finding:
@@ -330,16 +338,13 @@ def members_healthy(situation: Situation) -> Iterator[Finding]:
 
 def no_skipped_records(situation: Situation) -> Iterator[Finding]:
     for member in situation.world.members:
-        if member.passed_over is None:
-            continue
         if situation.is_replaced(member) or parked(member) or member is situation.interrupted:
             continue
         # Harmless in an old follower: the new servers were seeded from others, and it will not
         # lead again.
         if situation.new and member in situation.old and not member.is_leader:
             continue
-        is_reseeded_by_run = situation.target_of(member) is not None and bool(situation.old)
-        yield from check_data(member, STOP_TO_RESEED if is_reseeded_by_run else "")
+        yield from check_data(member)
 
 
 def same_term(situation: Situation) -> Iterator[Finding]:

@@ -1,8 +1,10 @@
 """Questions about the observed world that do not depend on the desired state."""
 
+from onebaton.divergence.findings import check_data
 from onebaton.errors import RefusedError
 from onebaton.model.cutover import CutoverRecord, CutoverState
 from onebaton.model.facts import FrontEndFacts, PremigrationStage
+from onebaton.model.finding import refuse_if_any
 from onebaton.model.image import Schema
 from onebaton.model.node import NodeSpec, NodeState
 from onebaton.model.world import Health, Member, World
@@ -36,12 +38,15 @@ def choose_source(world: World) -> Member:
             "a front-end without Raft has no log, which backups and clones need",
             resolution="Use `onedb backup` there until `onebaton rollout` has replaced it.",
         )
-    healthy = (m for m in world.members if m.health is Health.HEALTHY and m.facts is not None)
-    able = [m for m in healthy if m.passed_over is None]
+    healthy = [m for m in world.members if m.health is Health.HEALTHY and m.facts is not None]
+    able = [m for m in healthy if not m.may_lack_write]
     if not able:
+        found = [finding for member in healthy for finding in check_data(member)]
+        refuse_if_any(world.zone.name, found, retry_command="the same command")
         raise RefusedError(
             "no server can be copied from",
-            resolution="See `onebaton status`: a healthy server is needed, preferably a follower.",
+            resolution="A healthy server is needed: see `onebaton status`. If the servers have "
+            "merely stopped, `onebaton recover` starts them.",
         )
     return min(able, key=lambda member: (member.is_leader, member.server.id))
 

@@ -9,6 +9,7 @@ the reason and the remedy.
 from collections.abc import Iterator
 from dataclasses import replace
 
+from onebaton.divergence.findings import check_data
 from onebaton.errors import RefusedError, UsageError
 from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.model.node import NodeSpec, NodeState
@@ -16,6 +17,7 @@ from onebaton.model.world import Member, World
 from onebaton.rollout.desired import DesiredState, Replacement
 from onebaton.rollout.gates import (
     enabled,
+    how_to_heal,
     large_enough,
     machines_inspected,
     no_strays,
@@ -331,14 +333,28 @@ def _against_parking(situation: Situation, member: Member) -> Iterator[Finding]:
             f"{first}, then run `onebaton park {member.host.name}` again.",
         )
         return
+    if situation.counts(member) and not member.may_lack_write:
+        yield from _check_others(situation, member)
     left = situation.quorum.stopping() if situation.counts(member) else situation.quorum
     if situation.leader is not None and not left.holds:
+        remedies = [
+            f"For {down.server.name}: "
+            + (parked_finding(down).remedy if parked(down) else how_to_heal(situation, down))
+            for down in situation.down
+        ]
         yield Finding(
             "no-quorum-left",
             f"without {name} there would be no quorum",
             str(left),
-            "Start the other servers first, or add one.",
+            " ".join(remedies) or "Add a server first.",
         )
+
+
+def _check_others(situation: Situation, member: Member) -> Iterator[Finding]:
+    """The data of the other servers that count: each could become the leader, or a source."""
+    for other in situation.world.members:
+        if other is not member and situation.counts(other):
+            yield from check_data(other)
 
 
 def _against_unparking(situation: Situation, member: Member) -> Iterator[Finding]:
@@ -357,7 +373,11 @@ def _against_unparking(situation: Situation, member: Member) -> Iterator[Finding
     yield from one_leader(situation)
     yield from enabled(situation)
     yield from quorum_holds(situation)
-    if situation.leader is not None and situation.copy_source_for(member) is None:
+    if situation.leader is None or situation.copy_source_for(member) is not None:
+        return
+    if unsound := [*_check_others(situation, member)]:
+        yield from unsound
+    else:
         yield Finding(
             "no-copy-source",
             f"there is no machine that {member.server.name} can catch up from",

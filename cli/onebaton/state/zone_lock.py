@@ -132,6 +132,13 @@ class ZoneLock:
                 )
             self.clock.sleep(RETRY_S)
 
+    def require_now(self) -> None:
+        """Ask the machines even within :meth:`during_downtime`, before a leader is stopped."""
+        is_trusting, self._trusted_until = bool(self._trusted_until), 0.0
+        self.require()
+        if is_trusting:
+            self._trusted_until = self.clock.now() + TRUSTED_S
+
     @contextlib.contextmanager
     def during_downtime(self) -> Iterator[None]:
         """Check the lock now, so that the checks in the block need not ask the machines."""

@@ -63,12 +63,14 @@ def adopt(
         yield f"{decisions} of {total} entries of its inventory need your decision (DECIDE:)"
     yield from (f"not taken over: {loss}" for loss in draft.losses)
     yield from draft.notes
+    yield from (f"{one.what}: {one.evidence}" for one in adopted.unequal)
     software = {name: parse_software(*answer) for name, answer in adopted.software.items()}
     yield from map(explain, find_unsupported(software, draft.version))
     yield "then, in this order:"
     named = "" if out == DEFAULT_CONFIG else f" --config {out}"
     rehearsal = ["rehearse"] if adopted.needs_rehearsal else []
-    commands = ("config check", "bake", *rehearsal, "doctor", "plan")
+    recovery = ["recover"] if adopted.unequal else []
+    commands = ("config check", *recovery, "bake", *rehearsal, "doctor", "plan")
     yield from (f"  onebaton {command}{named}" for command in commands)
 
 

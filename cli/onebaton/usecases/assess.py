@@ -6,6 +6,7 @@ from functools import partial
 from urllib.parse import urlsplit
 
 from onebaton.adoption.assessed import DIRECTORY, Release, write_settings
+from onebaton.adoption.data import compare_servers
 from onebaton.adoption.losses import find_database_obstacle
 from onebaton.adoption.option_names import name_options, naming_options
 from onebaton.adoption.survey import Access, ZoneMachines, read_zone_machines, vips_of
@@ -57,6 +58,7 @@ class _Production:
     database: OnedDatabase
     edited: Edited
     options: Options
+    unequal: Sequence[Finding]
 
 
 def assess(access: Access, release: Release, *, plain: bool | None) -> AssessmentView:
@@ -80,7 +82,8 @@ def assess(access: Access, release: Release, *, plain: bool | None) -> Assessmen
             )
             rows, trials = _try_release(context, production, image)
             reporter.begin("reading the hypervisors, and searching for known faults", "read-only")
-            findings = (*_find_obstacles(found), *_examine_cloud(context, access, found))
+            findings = [*production.unequal, *_find_obstacles(found)]
+            findings += _examine_cloud(context, access, found)
             rows += [_describe(one) for one in findings if one.verdict is not Verdict.OK]
     return AssessmentView(
         zone_name=found.zone.name,
@@ -120,7 +123,7 @@ def _read_zone(
         server, vips = found.least_busy, [str(vip.ip) for _, vip in vips_of(found.machine)]
         database, edited = OnedDatabase.check(ssh, server), read_edits(ssh, server, vips)
         options = Options(write_settings(access, release, found, ssh))
-        return _Production(found, database, edited, options)
+        return _Production(found, database, edited, options, compare_servers(ssh, found, reporter))
 
 
 @dataclass

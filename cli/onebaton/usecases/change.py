@@ -223,7 +223,8 @@ class Change:
             self.recovery.run(ctx, world, origins)
 
     def _make_locked_context(self) -> StepContext:
-        return replace(make_step_context(self.context), require_lock=self.lock.require)
+        ctx, lock = make_step_context(self.context), self.lock
+        return replace(ctx, require_lock=lock.require, require_lock_now=lock.require_now)
 
     def verify_cloud(
         self, *, strict: bool = False, retry: str = "", notes: Sequence[str] = ()

@@ -34,7 +34,7 @@ from onebaton.usecases.target import Target
 
 def examine(context: Context, *, window_s: float) -> DoctorView:
     context.platform.check()
-    target, world = Target(context), observe(context, with_rate=True)
+    target, world = Target(context), context.divergence.compare(observe(context, with_rate=True))
     desired = target.desired_or_unbaked
     desired = target.choose(world) if desired.image.digest else desired
     context.reporter.progress(f"watching the zone for {window_s:g} s, and examining the machines")

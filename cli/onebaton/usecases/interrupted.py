@@ -5,6 +5,7 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass, field, replace
 
 from onebaton.context import Context
+from onebaton.divergence.findings import require_sound_leader
 from onebaton.model.world import World
 from onebaton.operations.model import Origin
 from onebaton.operations.record import Decision
@@ -14,7 +15,6 @@ from onebaton.rollout.steps.step import StepContext
 from onebaton.util.lists import name_some
 from onebaton.util.plural import plural
 from onebaton.views import StepRow
-from onebaton.zone.divergence import require_sound_leader
 
 STEP_ID, DELIVERY_ID = "operations:recover", "operations:deliver"
 FILES_ID = "operations:files"

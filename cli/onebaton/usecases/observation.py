@@ -27,6 +27,11 @@ def observe(context: Context, *, with_rate: bool = False, for_rollback: bool = F
     return _conclude(context, once)
 
 
+def observe_uncompared(context: Context) -> World:
+    """As :func:`observe`, for a command that compares the servers' data itself."""
+    return context.observation_retry.settle(partial(observe_once, context), _is_urgent)
+
+
 def observe_once(context: Context, *, with_rate: bool = False, for_rollback: bool = False) -> World:
     """A fresh observation; UnavailableError if no server answers at any known address.
 

@@ -1,44 +1,83 @@
-"""``recover``: gives a new leader its files, and ends the operations that were interrupted."""
+"""``recover``: starts a stopped zone, repairs its data, and ends interrupted operations."""
 
 from collections.abc import Sequence
 
 from onebaton.context import Context
+from onebaton.divergence.findings import check_data, require_sound_leader
+from onebaton.errors import UnavailableError
 from onebaton.localfiles.choices import Choices
 from onebaton.localfiles.surveying import Machines
+from onebaton.model.finding import refuse_if_any
+from onebaton.model.world import World
 from onebaton.operations.model import Origin
+from onebaton.rollout.gates import one_leader, quorum_holds
+from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.step import leader_of
-from onebaton.usecases.change import begin_change, require_no_clone
-from onebaton.usecases.observation import observe
+from onebaton.usecases.change import Change, begin_change, require_no_clone
+from onebaton.usecases.equalize import Equalizer, parse_choices
+from onebaton.usecases.observation import observe, observe_uncompared
+from onebaton.usecases.stopped_zone import start_stopped_zone
 from onebaton.util.plural import plural
 from onebaton.views import ReportView
-from onebaton.zone.divergence import require_sound_leader
 
 
-def recover_operations(
-    context: Context, use: Sequence[str] = (), discard: Sequence[str] = ()
+def recover(
+    context: Context, use: Sequence[str] = (), discard: Sequence[str] = (), rows: Sequence[str] = ()
 ) -> ReportView:
-    """``use`` and ``discard`` name versions of disks and images that are set aside."""
+    """``use`` and ``discard`` name versions of disks and images, and ``rows`` those of rows."""
     require_no_clone(context, "the hypervisors")
-    context.platform.check()
-    found = context.driver_results.without_kept(
-        context.operations.survey(leader_of(observe(context)))
-    )
-    origins = [Origin.FORMER]
+    with begin_change(context, "recover") as change:
+        world = _observe_serving(change)
+        equalizer = Equalizer(change, world, parse_choices(rows, world))
+        with change.reporting_failure(notes=equalizer.notes):
+            if len(world.members) > 1 or leader_of(world).passed_over is not None:
+                equalizer.run()
+            world = observe(context)
+            # A question about a follower's data does not keep users' operations waiting.
+            if equalizer.failure is None or not any(check_data(leader_of(world))):
+                _recover_operations(change, world, use, discard)
+            if equalizer.failure is not None:
+                raise equalizer.failure
+        result = "recovered" if change.recorder.steps else "interrupted operations were not found"
+        title = f"zone {context.config.zone.name}: {result}"
+        return change.report(title, notes=equalizer.notes, nothing=equalizer.notes)
+
+
+def _observe_serving(change: Change) -> World:
+    """Observe a zone that has a leader and a quorum, if it can get them."""
+    context = change.context
+    try:
+        world = observe_uncompared(context)
+    except UnavailableError:
+        if not start_stopped_zone(change):
+            raise
+        return observe_uncompared(context)
+    if not (world.leader and world.quorum.holds) and start_stopped_zone(change):
+        world = observe_uncompared(context)
+    if not (world.leader and world.quorum.holds):
+        situation = Situation(change.target.desired_or_unbaked, world)
+        found = [*one_leader(situation), *quorum_holds(situation)]
+        refuse_if_any(world.zone.name, found, retry_command=change.resume_command)
+    return world
+
+
+def _recover_operations(
+    change: Change, world: World, use: Sequence[str], discard: Sequence[str]
+) -> None:
+    context, origins = change.context, [Origin.FORMER]
+    require_sound_leader(world, change.resume_command)
+    found = context.driver_results.without_kept(context.operations.survey(leader_of(world)))
     if old := [operation for operation in found if operation.origin is Origin.OLD]:
         for operation in old:
             context.reporter.note(f"began more than a day ago: {operation}")
         count = plural(len(old), "operation")
         context.confirm(f"also complete or repeat {count} that users may no longer expect", "")
         origins.append(Origin.OLD)
-    with begin_change(context, "recover") as change:
         world = observe(context)
-        require_sound_leader(world, change.resume_command)
-        machines = Machines.of(world, leader_of(world).host)
-        choices = Choices(context.mover, machines, lambda question: context.confirm(question, ""))
-        for name in use:
-            choices.use(name)
-        if discard:
-            choices.discard(discard)
-        change.recover(world, origins)
-        result = "recovered" if change.recorder.steps else "interrupted operations were not found"
-        return change.report(f"zone {context.config.zone.name}: {result}")
+    machines = Machines.of(world, leader_of(world).host)
+    choices = Choices(context.mover, machines, lambda question: context.confirm(question, ""))
+    for name in use:
+        choices.use(name)
+    if discard:
+        choices.discard(discard)
+    change.recover(world, origins)

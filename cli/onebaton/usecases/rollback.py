@@ -26,7 +26,6 @@ from onebaton.rollback.plan import (
     choose_rollback,
     plan_return,
     plan_rollback,
-    refuse_diverged_leader,
     require_possible,
 )
 from onebaton.rollback.sides import find_sides, may_have_served, old_machines
@@ -39,7 +38,7 @@ from onebaton.usecases.forecast import read_rollback_durations
 from onebaton.usecases.host_run import HostRun
 from onebaton.usecases.locking import lock_zone
 from onebaton.usecases.observation import observe
-from onebaton.usecases.rollback_check import find_obstacles
+from onebaton.usecases.rollback_check import find_obstacles, require_complete_source
 from onebaton.views import ClosingNote, ReportView
 
 _observe = partial(observe, for_rollback=True)
@@ -93,7 +92,7 @@ def roll_back(
     _require_reversible(context, world, record)
     method = _choose_method(context, world, record, command, discard=discard)
     if method.kind is RollbackMethod.KEEP:
-        refuse_diverged_leader(world)
+        require_complete_source(context, world, record)
     if reviewed is not None and method.kind is RollbackMethod.DISCARD:
         raise RefusedError(
             "the reviewed rollback keeps all writes, but this one would discard them",
@@ -105,6 +104,7 @@ def roll_back(
     with begin_change(context, command) as change:
         _require_unchanged(context, record)
         _require_reversible(context, world, record)
+        context.divergence.clear_marks()
         if reviewed is not None:
             reviewed.take(change.run)
         return _carry_out(change, record, method, warnings)

@@ -6,16 +6,23 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from onebaton.context import Context
+from onebaton.divergence.findings import describe_data, require_sound_leader
 from onebaton.errors import OnebatonError, RefusedError, Status
 from onebaton.hypervisors.step import as_transitions
 from onebaton.hypervisors.waves import plan_after
 from onebaton.model.cutover import CutoverRecord, CutoverState
 from onebaton.model.facts import Unknown
-from onebaton.model.finding import BlockedError, Finding, Verdict
+from onebaton.model.finding import BlockedError, Finding, Verdict, refuse_if_any
 from onebaton.model.world import World
 from onebaton.rollback import refusals
-from onebaton.rollback.plan import choose_rollback, refuse_diverged_leader, require_possible
-from onebaton.rollback.sides import find_sides, may_have_served, old_machines
+from onebaton.rollback.plan import choose_rollback, require_possible
+from onebaton.rollback.sides import (
+    find_sides,
+    has_new_leader,
+    may_have_served,
+    new_machines,
+    old_machines,
+)
 from onebaton.usecases import old_servers
 from onebaton.usecases.forecast import read_rollback_durations
 from onebaton.usecases.host_run import observe_hosts
@@ -55,6 +62,26 @@ def find_obstacles(
     return tuple(context.reversal.find_obstacles(sides, is_thorough=is_thorough))
 
 
+def require_complete_source(context: Context, world: World, record: CutoverRecord) -> None:
+    """Refuse unless the new server whose writes are converted is known to have them all.
+
+    After its decision, a rollback has taken them already.
+    """
+    if record.state is CutoverState.ROLLING_BACK or not (new := find_sides(world, record).new):
+        return
+    if has_new_leader(world, record):
+        require_sound_leader(world, "onebaton rollback")
+        return
+    # Without a leader, the observation may not have compared the new servers.
+    machines = new_machines(world, record)
+    logs = {name: facts.database for name, facts in machines.items() if facts and facts.database}
+    if any(logs[host.name].passed_over for host in new):
+        name, found = new[0].name, context.divergence.examine_hosts(new, len(machines))
+        if (mark := logs[name].passed_over) is not None:
+            unsound = [*describe_data(name, found.conclude(name), mark)]
+            refuse_if_any(world.zone.name, unsound, retry_command="onebaton rollback")
+
+
 def check_rollback(context: Context) -> tuple[RollbackView, Status]:
     context.platform.check()
     world = observe(context, for_rollback=True)
@@ -63,7 +90,7 @@ def check_rollback(context: Context) -> tuple[RollbackView, Status]:
         resume = context.options.command_line("rollback")
         raise RefusedError("a rollback is in progress", resolution=f"To resume it: {resume}")
     context.role.require_reversible(record, find_sides(world, record).old)
-    refuse_diverged_leader(world)
+    require_complete_source(context, world, record)
     obstacles = find_obstacles(context, world, record, is_thorough=True)
     cloud = old_servers.check_cloud(context, world, record)
     if any(one.id == "missing-driver" for one in obstacles):

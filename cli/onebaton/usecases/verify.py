@@ -4,12 +4,12 @@ from dataclasses import replace
 
 from onebaton.cloud.checks import CloudError
 from onebaton.context import Context
+from onebaton.divergence.findings import check_data
 from onebaton.errors import RefusedError
 from onebaton.rollout.recorder import RunRecorder
 from onebaton.usecases.change import guard_cloud, name_run, update_prometheus
 from onebaton.usecases.observation import observe, read_alert
 from onebaton.views import ReportView
-from onebaton.zone.divergence import check_data
 
 
 def verify_cloud(context: Context) -> tuple[ReportView, CloudError | None]:
@@ -20,7 +20,8 @@ def verify_cloud(context: Context) -> tuple[ReportView, CloudError | None]:
             resolution="Use the cluster.yaml of the zone that it copies (--config).",
         )
     recorder = RunRecorder(name_run(context, "verify"), context.clock)
-    world = observe(context)
+    world = context.divergence.compare(observe(context))
+    context.divergence.clear_marks()
     alert = read_alert(context, world)
     guard.warnings += update_prometheus(context, world)
     try:

@@ -201,8 +201,8 @@ class Observer:
         if (stored := self._read_stalled_zone(new_leader)) is not None:
             return stored, ""
         resolution = (
-            "Check the zone's virtual IP and the network in the configuration, and that "
-            "opennebula.service runs on the front-ends; then run the same command again."
+            "Check the zone's virtual IP and the network in the configuration. If the servers have "
+            "merely stopped, `onebaton recover` starts them; then run the same command again."
         )
         if served:
             resolution += " If the new generation cannot be saved: `onebaton rollback`."

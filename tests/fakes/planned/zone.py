@@ -168,7 +168,7 @@ class Lab:
             None if self.leader is None else lag,
             node,
             facts,
-            comparison=Comparison("another", ("vm_pool",)) if machine.passed_over else None,
+            comparison=Comparison(("vm_pool:7",)) if machine.passed_over else None,
         )
 
     # What goes on by itself

@@ -143,7 +143,7 @@ class SimulatedApi:
     @call
     def create_document(self, endpoint: str, name: str) -> int:
         number = next(self._ids)
-        self._write(f"create_document {number}", endpoint, (DOCUMENTS, str(number), name))
+        self.write(f"create_document {number}", endpoint, (DOCUMENTS, str(number), name))
         return number
 
     @call
@@ -153,12 +153,12 @@ class SimulatedApi:
         if document_id not in documents_of(self._cluster.leader or oned):
             raise refusal(NO_EXISTS, f"Error getting document [{document_id}].")
         change = ("document_content", str(document_id), content)
-        self._write(f"update_document {document_id}", endpoint, change)
+        self.write(f"update_document {document_id}", endpoint, change)
 
     @call
     def delete_document(self, endpoint: str, document_id: int) -> None:
         what = f"delete_document {document_id}"
-        self._write(what, endpoint, (DOCUMENTS, str(document_id), ""))
+        self.write(what, endpoint, (DOCUMENTS, str(document_id), ""))
 
     @call
     def documents(self, endpoint: str, prefix: str) -> dict[int, str]:
@@ -186,7 +186,7 @@ class SimulatedApi:
             raise UnavailableError(f"{endpoint} did not answer in time")
         return leader
 
-    def _write(self, what: str, endpoint: str, change: Change) -> None:
+    def write(self, what: str, endpoint: str, change: Change) -> None:
         with self._cluster.change(what):
             leader = self.leader_at(endpoint)
             self._cluster.commit(leader, self._cluster.raft.append(leader, change))

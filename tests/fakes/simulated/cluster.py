@@ -16,6 +16,7 @@ from tests.fakes.danger import DiedError, insist
 from tests.fakes.desired import NORMAL_MS
 from tests.fakes.platform import FakePlatform
 from tests.fakes.simulated.api import SimulatedApi
+from tests.fakes.simulated.databases import SimulatedDatabases
 from tests.fakes.simulated.disks import FakeDisks
 from tests.fakes.simulated.drivers import SimulatedDrivers
 from tests.fakes.simulated.federation import OtherZone
@@ -135,6 +136,7 @@ class SimulatedCluster:
         self.cutover_note = FakePriors()
         self.store = MemoryStore()
         self.frontends = SimulatedFrontEnds(self)
+        self.databases = SimulatedDatabases(self)
         self.platform = FakePlatform({i.name: i.digest for i in images}, on_change=self._changed)
         self.platform.before_change = self._before_change
         self.api = SimulatedApi(self, f"{USER}:{PASSWORD}")

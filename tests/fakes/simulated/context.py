@@ -87,6 +87,8 @@ def context_class(
         "api": cluster.api,
         "open_api": lambda *_, **__: cluster.api,
         "frontends": cluster.frontends,
+        "databases": cluster.databases,
+        "execute_sql": cluster.databases.execute,
         "_open_platform": lambda: cluster.platform,
         "disks": cluster.disks,
         "examiner": FakeExaminer(dict.fromkeys(MACHINES, sound())),

@@ -54,6 +54,14 @@ class Shared(tuple):
         return shared
 
 
+class Repair(tuple):
+    """A change by ``recover``. Its value is ``None`` if it deletes the row."""
+
+    statement: bytes
+    verb: str
+    basis: int
+
+
 @dataclass
 class FakeDatabase:
     """A log and what its applied records made.
@@ -61,7 +69,7 @@ class FakeDatabase:
     :param log: term and change by index, in order.
     :param applied: index up to which all records are applied.
     :param is_logless: its server runs without Raft, and logs only federated records.
-    :param passed_over: a record before ``applied`` that is marked as unapplied.
+    :param marks: the records before ``applied`` that are marked as unapplied.
     """
 
     schema: Schema
@@ -69,21 +77,19 @@ class FakeDatabase:
     applied: int = EMPTY_LOG_INDEX
     tables: dict[str, dict[str, str]] = field(default_factory=dict)
     is_logless: bool = False
-    passed_over: int | None = None
+    marks: frozenset[int] = frozenset()
 
     def __deepcopy__(self, _memo: dict[int, object]) -> "FakeDatabase":
         """Records and rows never change, only what holds them."""
         tables = {name: dict(rows) for name, rows in self.tables.items()}
         return FakeDatabase(
-            self.schema, dict(self.log), self.applied, tables, self.is_logless, self.passed_over
+            self.schema, dict(self.log), self.applied, tables, self.is_logless, self.marks
         )
 
     @property
     def position(self) -> LogPosition:
-        last = self.last_index
-        return LogPosition(
-            last, self.applied, self.log[last][0] if self.log else 0, self.passed_over
-        )
+        last, mark = self.last_index, max(self.marks, default=None)
+        return LogPosition(last, self.applied, self.log[last][0] if self.log else 0, mark)
 
     @property
     def last_index(self) -> int:
@@ -101,14 +107,32 @@ class FakeDatabase:
         """Apply what is logged, up to an index."""
         while self.applied < index:
             self.applied += 1
-            table, key, value = self.log[self.applied][1]
-            self.tables.setdefault(table, {})[key] = value
+            change = self.log[self.applied][1]
+            if not isinstance(change, Repair) or self._takes_effect(change):
+                self.put(*change)
+
+    def put(self, table: str, key: str, value: str | None) -> None:
+        """Write or delete a row. A table exists while it has rows."""
+        rows = self.tables.setdefault(table, {})
+        rows[key] = value
+        if value is None:
+            del rows[key]
+        if not rows:
+            del self.tables[table]
+
+    def _takes_effect(self, repair: Repair) -> bool:
+        table, key, _ = repair
+        between = (self.log[i][1] for i in range(repair.basis + 1, self.applied) if i in self.log)
+        if any(other == table and key in f"{own} {value}" for other, own, value in between):
+            return False
+        return (key in self.tables.get(table, {})) != (repair.verb == "INSERT")
 
     def purge(self, below: int) -> None:
         """Drop old applied records, as LOG_RETENTION does."""
         kept = min(below, self.applied)
         for index in [*takewhile(lambda index: index < kept, self.log)]:
-            del self.log[index]
+            if index not in self.marks:
+                del self.log[index]
 
     def checksums(self) -> Checksums:
         return {
@@ -429,7 +453,7 @@ class FakeFrontEnds:
         for target in targets:
             machine = self.machines[target.name]
             machine.database, machine.seed = deepcopy(database), SeedState.LOADED
-            machine.database.passed_over = None
+            machine.database.marks = frozenset()
             machine.database.is_logless = machine.enabled = False
 
     def _check_seed(self, source: SshTarget, targets: Sequence[SshTarget]) -> FakeDatabase:

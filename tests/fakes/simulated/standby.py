@@ -167,9 +167,8 @@ class FakeStandBy:
         own = {ZONE_POOL} if machine.stage is not PremigrationStage.REPLICATED else set()
         for table, key in named:
             if table not in own:
-                premigrated.tables.setdefault(table, {})[key] = migrated(
-                    table, replica.tables[table][key]
-                )
+                value = replica.tables.get(table, {}).get(key)
+                premigrated.put(table, key, value and migrated(table, value))
         for index in range(premigrated.applied + 1, replica.applied + 1):
             premigrated.log[index] = replica.log[index]
         premigrated.applied = replica.applied

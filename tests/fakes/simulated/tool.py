@@ -115,8 +115,8 @@ class Tool:
     def check_rollback(self) -> None:
         usecases.rollback_check.check_rollback(self._context())
 
-    def recover(self, *use: str) -> list[str]:
-        return self._run(usecases.recover.recover_operations, use)
+    def recover(self, *use: str, rows: Sequence[str] = ()) -> list[str]:
+        return self._run(usecases.recover.recover, use, (), rows)
 
     def finalize(self) -> list[str]:
         return self._run(usecases.finalize.finalize)

@@ -117,4 +117,6 @@ def test_the_zone_comes_back_with_every_write():
     dice = random.Random(SEED)  # noqa: S311 - dice that can be thrown again
     with unattended_zone(RELEASE, "test_faults") as lab:
         run_faults(lab, [*deal(dice, FAULTS)], dice)
+        # It clears the marks of records that were received twice, and fails on any other.
+        lab.onebaton("verify")
         assert {row["health"] for row in lab.status()["members"]} == {"healthy"}

@@ -35,6 +35,7 @@ class PoolCalls:
         calls.methods["one.system.version"] = Method(lambda *_: version, when_disabled=True)
         calls.methods["one.system.config"] = Method(self._config, when_disabled=True)
         calls.methods["one.system.sqlquery"] = Method(self._query, when_disabled=True)
+        calls.methods["one.system.sql"] = Method(self._execute)
         for kind in KINDS.values():
             if kind.call == "acl":
                 calls.methods["one.acl.info"] = Method(self._rules)
@@ -42,6 +43,13 @@ class PoolCalls:
             calls.methods[f"one.{kind.call}pool.info"] = reading(partial(self._list, kind))
             calls.methods[f"one.{kind.call}.info"] = reading(partial(self._info, kind))
         calls.methods["one.vmpool.infoextended"] = calls.methods["one.vmpool.info"]
+
+    def _execute(self, caller: Caller, arguments: Arguments) -> int:
+        if not caller.is_oneadmin:
+            raise not_authorized(caller, "SQL")
+        if not self._store.write(arguments.text(1)):
+            raise Refused(2048, "")
+        return 0
 
     def _query(self, caller: Caller, arguments: Arguments) -> str:
         """The real one names each element after its column."""

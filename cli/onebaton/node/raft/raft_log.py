@@ -336,7 +336,7 @@ def read_checksums(database: Database, deadline_factor: float = 1.0) -> tuple[Lo
     with database.session(timeout_s=whole_timeout_s(database) * deadline_factor) as session:
         deadline = time.monotonic() + SETTLE_TIMEOUT_S * deadline_factor
         while True:
-            position = _snapshot(session)
+            position = begin_snapshot(session)
             if _is_settled(position) or time.monotonic() > deadline:
                 return position, _sums(session)
 
@@ -360,15 +360,15 @@ def read_checksum_pair(
         our_sums: Sums = {}
         their_sums: Sums = {}
         equal: set[str] = set()
-        here, there = _snapshot(ours), _snapshot(theirs)
+        here, there = begin_snapshot(ours), begin_snapshot(theirs)
         while True:
             if here.last_applied != there.last_applied:
                 if time.monotonic() > deadline:
                     return (here, {}), (there, {})
                 if here.last_applied < there.last_applied:
-                    here = _snapshot(ours, there.last_applied, settle_s)
+                    here = begin_snapshot(ours, there.last_applied, settle_s)
                 else:
-                    there = _snapshot(theirs, here.last_applied, settle_s)
+                    there = begin_snapshot(theirs, here.last_applied, settle_s)
                 continue
             our_sums |= _sums(ours, but=equal)
             their_sums |= _sums(theirs, but=equal)
@@ -382,10 +382,10 @@ def read_checksum_pair(
                 return results
             # Reading the tables took a while: the next snapshots get the full time again.
             deadline = now + settle_s
-            here, there = _snapshot(ours), _snapshot(theirs)
+            here, there = begin_snapshot(ours), begin_snapshot(theirs)
 
 
-def _snapshot(session: Session, index: int = FIRST_INDEX, timeout_s: float = 0) -> LogPosition:
+def begin_snapshot(session: Session, index: int = FIRST_INDEX, timeout_s: float = 0) -> LogPosition:
     statements = sql("node/raft/snapshot.sql", index=index, timeout_ms=round(timeout_s * 1000))
     return position_of(session.rows(statements, what="reading the log position")[-1])
 

@@ -64,7 +64,7 @@ class MariaDbReader:
         return int(self.query(f"SELECT COUNT(*) FROM `{name}` WHERE {condition}")[0][0])
 
     def entries(self, table: Table, keys: Sequence[str] | None = None) -> Iterator[str]:
-        chosen = _replicated(table) if keys is None else self.choose(table, keys)
+        chosen = replicated(table) if keys is None else self.choose(table, keys)
         rows = self.query(f"SELECT {self._entry(table)} FROM `{table.name}` WHERE {chosen}")
         return (entry for (entry,) in rows)
 
@@ -74,7 +74,7 @@ class MariaDbReader:
     def list_keys(self, table: Table, condition: str = "1") -> list[str]:
         key, chosen = (
             ", ".join(map(self._hex, table.key)),
-            f"({condition}) AND {_replicated(table)}",
+            f"({condition}) AND {replicated(table)}",
         )
         rows = self.query(f"SELECT {key} FROM `{table.name}` WHERE {chosen}")
         return [",".join(row).lower() for row in rows]
@@ -154,7 +154,7 @@ class SqliteReader(MariaDbReader):
         rest = ""
         while rows := self.query(
             f"SELECT rowid, {self._entry(table)} FROM `{table.name}` "
-            f"WHERE {_replicated(table)} {rest} ORDER BY rowid LIMIT {PAGE_ROWS}"
+            f"WHERE {replicated(table)} {rest} ORDER BY rowid LIMIT {PAGE_ROWS}"
         ):
             rest = f"AND rowid > {int(rows[-1][0])}"
             yield from (entry for _, entry in rows)
@@ -268,7 +268,7 @@ def _sync_table(
         copy.client.change(";\n".join(statements), what=what, timeout_s=3600)
     if is_stopped and keys:
         # In a table with a change log, no REPLACE can evict another row.
-        is_whole = among is not None or copy.count(table.name, _replicated(table)) == total
+        is_whole = among is not None or copy.count(table.name, replicated(table)) == total
         is_equal = is_whole and all(
             sorted(original.entries(table, chunk)) == sorted(copy.entries(table, chunk))
             for chunk in chunks
@@ -287,7 +287,7 @@ def in_chunks(keys: Sequence[str]) -> list[Sequence[str]]:
     return [keys[begin : begin + CHUNK_ROWS] for begin in range(0, len(keys), CHUNK_ROWS)]
 
 
-def _replicated(table: Table) -> str:
+def replicated(table: Table) -> str:
     """The condition for all rows but the one with a server's own term and vote."""
     return f"name <> '{OWN_ATTRIBUTE}'" if table.name == "system_attributes" else "1"
 

@@ -7,6 +7,7 @@ from secrets import token_hex
 
 from onebaton.concurrency.parallel import on_each
 from onebaton.config.inventory import is_accepted
+from onebaton.divergence.findings import require_sound_leader
 from onebaton.errors import (
     DeadlineError,
     InterruptedRunError,
@@ -27,7 +28,6 @@ from onebaton.ports import Clock, Reporter
 from onebaton.state.store import Note
 from onebaton.util.lists import name_some
 from onebaton.views import OperationRow
-from onebaton.zone.divergence import require_sound_leader
 
 #: How long a command waits for the kept drivers.
 WAIT_S = 600.0

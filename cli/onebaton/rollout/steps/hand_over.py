@@ -161,6 +161,8 @@ class HandOver(Step):
                 timeout_s=ctx.timeouts.catch_up_s,
                 interval_s=0.1,
             )
+            # The copies may have taken long enough for another run to take the lock.
+            ctx.require_lock_now()
             ctx.frontends.service.cut_off_leader(host_of(world, self.from_server), drain_s=DRAIN_S)
             files.reveal()
 

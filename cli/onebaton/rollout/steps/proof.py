@@ -9,6 +9,7 @@ from functools import partial
 
 from onebaton.concurrency.parallel import on_all
 from onebaton.concurrency.waiting import Pending
+from onebaton.divergence.findings import RECOVER, check_data
 from onebaton.errors import (
     DeadlineError,
     RefusedError,
@@ -17,6 +18,7 @@ from onebaton.errors import (
     ZoneRefusal,
 )
 from onebaton.model.facts import FrontEndFacts, LogPosition, differing_tables
+from onebaton.model.finding import refuse_if_any
 from onebaton.model.node import SshTarget
 from onebaton.model.world import Health, Member, World
 from onebaton.model.zone import GRPC_PORT, RaftState, Server
@@ -282,34 +284,31 @@ def require_same_secrets(ctx: StepContext, source: SshTarget, *targets: SshTarge
             )
 
 
+EQUALIZE = f"{RECOVER} Then run the same command again."
+
+
 class TablesDifferError(StepFailedError):
     """Two databases have different contents at the same log index."""
 
 
 def require_good_source(ctx: StepContext, world: World, source: SshTarget) -> None:
-    """Check that a follower's database equals the leader's, before anything is copied from it.
+    """Check that a server has every write, before anything is copied from it.
 
-    It may differ unnoticed, because a record whose SQL failed is marked as applied
-    (docs/opennebula.md, "Joining").
+    A follower may differ from the leader unnoticed, because a record whose SQL failed is marked
+    as applied (docs/opennebula.md, "Joining").
     """
-    leader = world.leader
-    if leader is None or leader.host.name == source.name:
-        return
-    require_parity(
-        ctx,
-        leader.host,
-        source,
-        resolution=f"Nothing was copied from {source.name}. Reseed it: "
-        f"`onebaton park {source.name}`, drop its database, then `onebaton unpark {source.name}`.",
-    )
+    found = [one for m in world.members if m.host == source for one in check_data(m)]
+    refuse_if_any(world.zone.name, found, retry_command="the same command")
+    if (leader := world.leader) is not None and leader.host.name != source.name:
+        require_parity(ctx, leader.host, source)
 
 
 def require_parity(
-    ctx: StepContext, source: SshTarget, target: SshTarget, *, resolution: str | None = None
+    ctx: StepContext, source: SshTarget, target: SshTarget, *, resolution: str = EQUALIZE
 ) -> None:
     """Compare two databases, table by table, when both have applied the log up to the same index.
 
-    :param resolution: the remedy in the TablesDifferError; by default, the one for a new node.
+    :param resolution: the remedy in the TablesDifferError. By default, either may be the wrong one.
     """
 
     def poll() -> bool | Pending:
@@ -328,11 +327,7 @@ def require_parity(
                 f"the databases of {source.name} and {target.name} differ at log index "
                 f"{source_at.last_applied}",
                 details=[f"tables: {', '.join(differing)}"],
-                resolution=resolution
-                or (
-                    f"{target.name} must not lead. Stop and mask opennebula.service there if it "
-                    "runs, drop its database, then run the same command again to reseed it."
-                ),
+                resolution=resolution,
             )
         return True
 
@@ -346,8 +341,12 @@ def require_parity(
 
 def require_parity_or_stop(ctx: StepContext, source: SshTarget, host: SshTarget) -> None:
     """Compare a running server's tables; stop it if they differ, because it might be elected."""
+    remedy = (
+        f"{host.name} was an exact copy before its start, and must not lead now. Drop its "
+        "database, then run the same command again to reseed it."
+    )
     try:
-        require_parity(ctx, source, host)
+        require_parity(ctx, source, host, resolution=remedy)
     except TablesDifferError:
         ctx.frontends.service.stop(host, mask=True, timeout_s=ctx.timeouts.stop_s)
         raise
@@ -474,6 +473,10 @@ def require_parity_before_start(
     :param outside: see :func:`ship_until_caught_up`. The list of servers is then not compared: the
         node gets it with the record that lists it.
     """
+    remedy = "Drop its database, then run the same command again to reseed it."
+    if not outside:
+        # It has served before, so it may be the one that is right.
+        remedy = EQUALIZE
     require_parity_after_catch_up(
         ctx,
         source,
@@ -483,10 +486,7 @@ def require_parity_before_start(
         ),
         read=lambda: ctx.frontends.raft.table_checksums(host),
         but={"zone_pool"} if outside else (),
-        resolution=(
-            "The server is not running, so the zone is unaffected. Drop its database, then run the "
-            "same command again to reseed it."
-        ),
+        resolution=f"The server is not running, so the zone is unaffected. {remedy}",
     )
 
 

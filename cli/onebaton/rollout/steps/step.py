@@ -72,6 +72,7 @@ class StepContext:
     :param credentials: returns user and password for a new zone.
     :param removal_checks: the platform calls them when it has cleared a node for its destruction.
     :param require_lock: raises LockedError if another run took the lock of this one.
+    :param require_lock_now: the same, without relying on an earlier check.
     :param watch: called between two polls of every wait; an exception ends the wait.
     """
 
@@ -90,6 +91,7 @@ class StepContext:
     observe: Callable[[], World]
     removal_checks: list[Callable[[], None]]
     require_lock: Callable[[], None] = lambda: None
+    require_lock_now: Callable[[], None] = lambda: None
     watch: Callable[[], None] = lambda: None
     emit: Callable[[Applying | Preparing | Timed], None] = lambda _event: None
     guard: OperationGuard = field(default_factory=OperationGuard)
@@ -301,7 +303,7 @@ def leader_of(world: World) -> Member:
     if world.leader is None:
         raise RefusedError(
             "the zone has no leader, or more than one",
-            resolution="Check `onebaton status`.",
+            resolution="Check `onebaton status`. If servers have stopped: `onebaton recover`.",
         )
     return world.leader
 

@@ -1,0 +1,200 @@
+"""The part of ``recover`` that makes the servers' databases equal."""
+
+import itertools
+import shlex
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial
+
+from onebaton.config.inventory import covers
+from onebaton.divergence.findings import describe_data
+from onebaton.divergence.model import LOG, Cause, Difference, Examination, Row
+from onebaton.divergence.repair import Decision, RowWriter, list_replaced
+from onebaton.divergence.wording import describe_all
+from onebaton.errors import InterruptedRunError, OnebatonError, StepFailedError, UsageError
+from onebaton.model.finding import refuse_if_any
+from onebaton.model.world import Comparison, World
+from onebaton.rollout.steps.step import leader_of
+from onebaton.usecases.change import Change
+from onebaton.util.lists import name_some
+from onebaton.util.plural import plural
+from onebaton.views import StepRow
+
+STEP_ID = "rows:repair"
+#: In the state, for the versions that were replaced.
+SAVED = "replaced-rows"
+#: A row is given up if it still differs after so many repairs.
+MAX_REPAIRS = 3
+#: ``oned`` keeps these tables in memory.
+_READ_AT_START = ("acl", "system_attributes", "zone_pool")
+
+
+@dataclass(frozen=True, slots=True)
+class Choice:
+    """A value of ``--use-row``."""
+
+    rows: str
+    source: str
+
+
+def parse_choices(words: Sequence[str], world: World) -> list[Choice]:
+    sources = [*(member.host.name for member in world.members), LOG]
+    choices = [Choice(*word.rpartition("@")[::2]) for word in words]
+    for word, choice in zip(words, choices, strict=True):
+        if not choice.rows or choice.source not in sources:
+            raise UsageError(
+                f"--use-row: {word!r} is not a row, an @, and the source of its version",
+                resolution=f"Write it as in vm_pool:12@{sources[0]}. The sources are "
+                f"{', '.join(sources)}.",
+            )
+    return choices
+
+
+@dataclass
+class Equalizer:
+    """Compares and repairs until only questions are left.
+
+    :ivar notes: for the report.
+    :ivar failure: what is left to the operator.
+    """
+
+    change: Change
+    world: World
+    choices: Sequence[Choice]
+    notes: list[str] = field(default_factory=list)
+    failure: OnebatonError | None = None
+    _repairs: Counter[Row] = field(default_factory=Counter)
+    _settled: set[Row] = field(default_factory=set)
+    _unclear: set[Row] = field(default_factory=set)
+    _is_declined: bool = False
+
+    def run(self) -> None:
+        context, leader = self.change.context, leader_of(self.world).host.name
+        started_at, begin = context.clock.now(), context.clock.monotonic()
+        for number in itertools.count(1):
+            found = self._examine()
+            if leader not in found.marks:
+                problem = found.unsure.get(leader, "its database does not answer")
+                unread = [*describe_data(leader, Comparison(problem=problem))]
+                refuse_if_any(self.world.zone.name, unread, retry_command=self._command)
+            if not (decisions := [*self._decide(found.differences)]):
+                break
+            self._write(decisions, found.index, f"{SAVED}/{self.change.run}-{number}.sql")
+        self.change.lock.require()
+        cleared = context.divergence.clear_marks()
+        if self._repairs or cleared:
+            repaired = self._settled - {difference.row for difference in found.differences}
+            proved = f"{plural(len(repaired), 'row')} repaired"
+            took_s, what = context.clock.monotonic() - begin, "make the servers' databases equal"
+            self.change.recorder.steps.append(
+                StepRow(STEP_ID, what, started_at, took_s, "done", proved)
+            )
+        self._conclude(found)
+
+    def _examine(self) -> Examination:
+        """An unclear row stays so, although the repair of other rows removes the doubt's reason."""
+        found = self.change.context.divergence.examine(self.world, self._settled)
+        self._unclear |= {one.row for one in found.differences if one.cause is Cause.UNCLEAR}
+        differences = (
+            replace(one, cause=Cause.UNCLEAR) if one.row in self._unclear else one
+            for one in found.differences
+        )
+        return replace(found, differences=(*differences,))
+
+    @property
+    def _command(self) -> str:
+        return self.change.resume_command
+
+    def _decide(self, differences: Sequence[Difference]) -> Iterator[Decision]:
+        proposed = []
+        for difference in differences:
+            if self._repairs[difference.row] >= MAX_REPAIRS:
+                continue
+            if difference.cause is Cause.SKIPPED:
+                yield difference, difference.proposed
+            elif (choice := self._find_choice(difference)) is not None:
+                yield difference, difference.sources[choice.source]
+            elif difference.cause is Cause.UNEXPLAINED:
+                proposed.append(difference)
+        if proposed and self._is_agreed(proposed):
+            yield from ((difference, difference.proposed) for difference in proposed)
+
+    def _find_choice(self, difference: Difference) -> Choice | None:
+        usable = (choice for choice in self.choices if choice.source in difference.sources)
+        return next((choice for choice in usable if covers(choice.rows, str(difference.row))), None)
+
+    def _is_agreed(self, proposed: Sequence[Difference]) -> bool:
+        if self._is_declined:
+            return False
+        context, leader = self.change.context, leader_of(self.world).host.name
+        for text in describe_all(proposed):
+            context.reporter.note(text)
+        rows = plural(len(proposed), "row")
+        try:
+            context.confirm(f"give all servers the leader's version of {rows}, from {leader}", "")
+        except (UsageError, InterruptedRunError):
+            self._is_declined = True
+        return not self._is_declined
+
+    def _write(self, decisions: Sequence[Decision], index: int, key: str) -> None:
+        context, leader = self.change.context, leader_of(self.world)
+        for text in describe_all([one for one, _ in decisions if one.cause is Cause.SKIPPED]):
+            context.reporter.note(text)
+        self.change.lock.require()
+        context.store.write(key, list_replaced(decisions).encode())
+        self.notes.append(f"the replaced versions are saved in {context.config.state}/{key}")
+        self._repairs.update(difference.row for difference, _ in decisions)
+        execute = partial(context.execute_sql, leader.server.endpoint)
+        with context.databases.open_log(leader.host) as log:
+            self._settled |= RowWriter(log, execute, index, context.reporter).write(decisions)
+        if cached := {one.row.table for one, _ in decisions}.intersection(_READ_AT_START):
+            self.notes.append(
+                f"oned keeps {', '.join(sorted(cached))} in memory: restart opennebula.service on "
+                "one server after another"
+            )
+
+    def _conclude(self, found: Examination) -> None:
+        for member in self.world.members:
+            name = member.host.name
+            if problem := found.unsure.get(name, "" if name in found.marks else member.problem):
+                self.notes.append(f"{name} was not compared completely: {problem}")
+        left = found.differences
+        if stuck := [one for one in left if self._repairs[one.row] >= MAX_REPAIRS]:
+            self.failure = self._explain_stuck(stuck)
+        elif left:
+            self.failure = self._explain_questions(left)
+        elif found.odd_tables:
+            servers = sorted(frozenset[str]().union(*found.odd_tables.values()))
+            self.failure = StepFailedError(
+                f"tables of {', '.join(servers)} differ from the leader's, and have no common key",
+                details=[name_some(sorted(found.odd_tables), 10)],
+                resolution="OpenNebula does not create such tables. Save what you need of them, "
+                f"and drop them on all servers. Then run: {self._command}",
+            )
+
+    def _explain_questions(self, left: Sequence[Difference]) -> OnebatonError:
+        leader = leader_of(self.world).host.name
+        choose = f"{self._command} --use-row {shlex.quote(f'{left[0].row}@{leader}')}"
+        resolution = (
+            f"Choose a version for each row, by its server or by `{LOG}`; `*` matches several "
+            f"rows. For instance: `{choose}`."
+        )
+        if all(difference.cause is Cause.UNEXPLAINED for difference in left):
+            resolution = (
+                f"Users have seen the versions of the leader {leader}. To keep these: "
+                f"`{self._command} --yes`. To choose others, see --use-row."
+            )
+        return StepFailedError(
+            f"the servers' data need your decision in {plural(len(left), 'row')}",
+            details=describe_all(left),
+            resolution=resolution,
+        )
+
+    def _explain_stuck(self, stuck: Sequence[Difference]) -> OnebatonError:
+        return StepFailedError(
+            f"{plural(len(stuck), 'row')} could not be repaired",
+            details=describe_all(stuck),
+            resolution="If another object has the same name, rename that one. If users change such "
+            f"objects all the time, wait for a quieter moment. Then run: {self._command}",
+        )
