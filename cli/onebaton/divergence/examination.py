@@ -215,7 +215,7 @@ def _list_unlike_first(values: Mapping[str, object]) -> frozenset[str]:
 
 def _list_unequal(mappings: Sequence[Mapping[K, str]]) -> list[K]:
     """The keys that do not have the same value in all mappings."""
-    keys = {*chain(*mappings)}
+    keys = {key for own in mappings for key in own}
     return sorted(key for key in keys if len({own.get(key) for own in mappings}) > 1)
 
 

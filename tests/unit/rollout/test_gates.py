@@ -121,20 +121,18 @@ def test_what_a_retirement_leaves_behind_passes():
     assert plan_roll(lab.desired, lab.observe()).steps[0].id == "retire:1:z-a2"
 
 
-def test_a_follower_that_skipped_a_record_is_reseeded_first():
+def test_a_follower_that_skipped_a_record_is_repaired_first():
     lab = zone(desired(3))
     lab.named("z-a2").passed_over = 7
     message = only_reason(lab, "diverged")
     assert "record 7 of its logdb" in message
-    assert "`onebaton park z-a2`, then `onebaton unpark z-a2`" in message
+    assert "`onebaton recover`" in message
 
 
 def test_a_leader_that_passed_over_a_record_does_not_lead_on():
     lab = advance(zone(desired(3)), "join:z-b2")
     lab.named("z-a1").passed_over = 7
-    assert "Restart opennebula.service on it, and wait until another" in only_reason(
-        lab, "diverged"
-    )
+    assert "`onebaton recover`" in only_reason(lab, "diverged")
 
 
 def test_an_old_follower_that_skipped_a_record_goes_with_the_others():
@@ -148,11 +146,11 @@ def test_an_old_follower_that_skipped_a_record_goes_with_the_others():
     assert {server.name for server in lab.servers} == {"z-b1", "z-b2", "z-b3"}
 
 
-def test_a_new_member_that_skipped_a_record_is_stopped_by_its_operator():
+def test_a_new_member_that_skipped_a_record_is_refused_unless_it_is_reseeded():
     lab = advance(zone(desired(3)), "retire:1:z-a2")
     new = lab.named("z-b2")
     new.passed_over = 7
-    assert "Stop opennebula.service on it" in only_reason(lab, "diverged")
+    assert "`onebaton recover`" in only_reason(lab, "diverged")
     new.oned = False
     assert plan_roll(lab.desired, lab.observe()).steps[0].id == "seed:z-b2"
     while actions := plan_roll(lab.desired, lab.observe()).steps:

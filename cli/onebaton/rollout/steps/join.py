@@ -38,6 +38,7 @@ from onebaton.rollout.steps.prediction import (
 )
 from onebaton.rollout.steps.proof import (
     prepare_start,
+    require_parity,
     require_parity_or_stop,
     require_same_secrets,
     ship_until_caught_up,
@@ -391,10 +392,11 @@ class Restart(FollowerStep):
         host = host_of(world, self.server)
         wait_caught_up(ctx, leader_of(world).server, self.server)
         wait_write_through(ctx, host.name, self.server.endpoint)
-        require_parity_or_stop(ctx, host_named(world, self.source), host)
         wait_until_released(ctx, host)
         if ctx.frontends.facts(host).parked_at is not None:
             ctx.frontends.service.note_parked(host, None)
+        # It has served before, so the source may be the one that is wrong.
+        require_parity(ctx, host_named(world, self.source), host)
 
 
 @dataclass(frozen=True, slots=True)
