@@ -27,7 +27,7 @@ from tests.real.packages import LATEST
 
 pytestmark = pytest.mark.timeout(3600)
 
-#: The only disks of these VMs are on the leader, until the split brain is over.
+#: These users leave the only current disks of their VMs on the leader.
 STOPPED = ("stop", "undeploy")
 
 #: The node loses the other servers, but not its clients or onebaton.
@@ -105,6 +105,8 @@ def test_a_partition(repository: Repository):
 @pytest.mark.usefixtures("_without_supervisors")
 def test_a_split_brain(repository: Repository):
     site, estate = repository.site, repository.zone.estate
+    # The earlier leader's copies of these disks become outdated.
+    work(site, *STOPPED)
     former = estate.leader()
     names = {address: estate.name_of(address) for address in estate.addresses("a")}
     spread_logs(site)
