@@ -392,11 +392,14 @@ class Restart(FollowerStep):
         host = host_of(world, self.server)
         wait_caught_up(ctx, leader_of(world).server, self.server)
         wait_write_through(ctx, host.name, self.server.endpoint)
+        # A server that was running was not compared before its start, so the source may be wrong.
+        facts = member_named(world, self.server.name).facts
+        was_serving = facts is not None and facts.oned_active and facts.waiting is None
+        compare = require_parity if was_serving else require_parity_or_stop
+        compare(ctx, host_named(world, self.source), host)
         wait_until_released(ctx, host)
         if ctx.frontends.facts(host).parked_at is not None:
             ctx.frontends.service.note_parked(host, None)
-        # It has served before, so the source may be the one that is wrong.
-        require_parity(ctx, host_named(world, self.source), host)
 
 
 @dataclass(frozen=True, slots=True)
