@@ -52,6 +52,8 @@ class OnebatonError(Exception):
         self.details = tuple(details)
         self.resolution = resolution
         self.losses = tuple(losses)
+        #: The zone's state after the run that this error has ended.
+        self.outcome = ""
         #: Another danger to the cloud, which is shown last.
         self.alert = ""
         #: Lines of cluster.yaml that would let the command proceed; shown as they are.

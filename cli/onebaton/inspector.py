@@ -33,12 +33,19 @@ class Inspector(NodeAdapter):
         """Read the configuration files that differ from their packages."""
         return read_edits(self.ssh, host, self._addresses)
 
+    def read_inherited(self, new: Sequence[SshTarget], since: float) -> str:
+        """Read what these nodes had inherited of the configuration at that time."""
+        return self._edit_search.read_inherited(new, since)
+
     def find_edits(
-        self, new: Sequence[SshTarget], old: Sequence[SshTarget], since: float
+        self, new: Sequence[SshTarget], old: Sequence[SshTarget], since: float, inherited: str
     ) -> tuple[Finding, ...]:
         """Find the edits on the new nodes that the old servers lack."""
-        nodes = NodeEdits(self.ssh, self.config, self.reporter, self.clock)
-        return tuple(EditSearch(nodes).find(new, old, since))
+        return tuple(self._edit_search.find(new, old, since, inherited))
+
+    @property
+    def _edit_search(self) -> EditSearch:
+        return EditSearch(NodeEdits(self.ssh, self.config, self.reporter, self.clock))
 
     def observe_definition(self, host: SshTarget) -> Definition:
         """Read the settings of a node that has no record of them."""

@@ -94,6 +94,7 @@ class ReportView:
     :param samples: by time, one for each change.
     :param gaps: of the API; ``services`` has those of the other services at the virtual IP.
     :param alert: names the hypervisors that cannot run the zone's drivers; empty if all can.
+    :param resumes: the earlier runs of the same rollout. The gaps include theirs.
     """
 
     title: str
@@ -110,6 +111,7 @@ class ReportView:
     stages: tuple[StageRow, ...] = ()
     alert: str = ""
     services: tuple[GapRow, ...] = ()
+    resumes: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,6 +7,7 @@ from xml.etree import ElementTree
 from onebaton.cloud.baseline import Baseline
 from onebaton.cloud.guard import Findings, Generations
 from onebaton.errors import OnebatonError, UnavailableError
+from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
 from onebaton.model.survey import CloudSurvey, Pool
 from onebaton.model.world import Member, World
@@ -22,6 +23,7 @@ class FakeCloud:
     :ivar before: what a comparison of new nodes finds.
     :ivar after: what a verification finds.
     :ivar on_old: what a check of the old servers finds, or raises.
+    :ivar lacking: what a rehearsal's node lacks.
     :ivar compared: names of the nodes of each comparison.
     :ivar verified: the baseline of each verification, and whether it was strict.
     :ivar meanwhile: is given the world of each call.
@@ -44,6 +46,7 @@ class FakeCloud:
     objects: str = "<CLOUD/>"
     unreadable: tuple[Pool, ...] = ()
     pools_read: list[Pool] = field(default_factory=list)
+    lacking: list[Finding] = field(default_factory=list)
 
     def check_old_servers(self, generations: Generations, _clock: object) -> Findings:
         return self.on_old(generations)
@@ -66,6 +69,9 @@ class FakeCloud:
         self.compared.append(tuple(node.name for node in nodes))
         self.meanwhile(world)
         return self.baseline, self.before
+
+    def compare_files(self, _ctx, _leader, _node) -> list[Finding]:
+        return self.lacking
 
     def verify(
         self, _site: StepContext, world: World, baseline: Baseline, *, strict: bool

@@ -1,6 +1,7 @@
 """When a rollout checks the cloud, and what a failure stops. The checks themselves are faked."""
 
 import json
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -20,6 +21,8 @@ from onebaton.cloud.guard import Findings
 from onebaton.main import main
 from onebaton.model.facts import ConfigChange
 from onebaton.model.world import World
+from onebaton.report import kept
+from onebaton.views import GapRow
 
 NO_LOGIN = Findings((make_failure("hypervisor:kvm1", "z-b1", "Could not resolve hostname"),))
 NO_PORT = Findings((make_failure("port:443", "z-b1", "nothing listens"),))
@@ -196,3 +199,24 @@ def test_a_cut_over_is_not_final_before_its_cloud_has_worked(tmp_path, cloud, ca
         cloud.after = WORKS
         assert main(words) == 0
         assert len(cluster.platform.nodes()) == 3
+
+
+def test_a_failed_run_ends_with_the_state_and_a_resumed_one_has_all_gaps(make_zone, cloud):
+    zone, cloud.after = make_zone(), NO_PORT
+    assert zone.run("rollout") == 1
+    assert "zone z serves with OpenNebula 6.10.5, " in " ".join(zone.err.splitlines()[-2:])
+    first = kept.load(zone.store, kept.newest_run(zone.store))
+    kept.keep(zone.store, replace(first, gaps=(GapRow("VIP", "write", 9.5, 1.0, 10.5, 9, 1),)))
+    cloud.after = WORKS
+    zone.cluster.clock.sleep(2.0)
+    assert zone.run("rollout") == 0, zone.err
+    assert "write downtime 9.5 s" in (line := first_line(zone))
+    assert "no election" not in line
+
+
+@pytest.mark.parametrize(("recorded", "ports"), [("", (443,)), ("6.10.0", (443,)), ("7.4.0", ())])
+def test_verify_expects_what_the_release_that_serves_offers(make_zone, cloud, recorded, ports):
+    zone = make_zone()
+    baselines(zone.store).save(Baseline(ports=(443, 2634), release=recorded))
+    assert zone.run("verify") == 0, zone.err
+    assert cloud.verified[-1][0].ports == ports

@@ -26,6 +26,7 @@ from onebaton.errors import StepFailedError
 from onebaton.health.drift import Drift, DriftView
 from onebaton.image.catalogue import Catalogue
 from onebaton.main import main
+from onebaton.model.finding import Finding
 from onebaton.model.zone import Hypervisor
 from onebaton.report import console
 
@@ -80,6 +81,11 @@ def test_discarding_is_refused_until_changed_machines_are_accepted(tmp_path, sto
     assert_served_by_the_old(cluster)
 
 
+def read_all(cluster) -> list:
+    machines = cluster.machines.values()
+    return [(one.active, one.database.tables.get("vm_pool")) for one in machines]
+
+
 def test_check_status_and_doctor_say_whether_a_rollback_keeps_the_writes(tmp_path, store, capsys):
     file, goal = make_folder(tmp_path / "z"), goal_of()
     cluster = zone_to_cut(goal)
@@ -90,9 +96,14 @@ def test_check_status_and_doctor_say_whether_a_rollback_keeps_the_writes(tmp_pat
         return status, json.loads(capsys.readouterr().out)
 
     with wired(cluster, store):
-        cluster.at_point = pytest.fail  # nothing is changed
+        assert "for the full check, run" in ask("status")[1]["notes"][-1]
+        before = read_all(cluster)
         status, answer = ask("rollback", "--check")
-        assert (status, answer["keeps_writes"]) == (0, True)
+        assert (status, answer["keeps_writes"], read_all(cluster)) == (0, True, before)
+        assert "the full check last passed at" in ask("status")[1]["notes"][-1]
+        cluster.reversal.disproved = [Finding("fsck", "an error", "", "")]
+        assert ask("rollback", "--check")[0] == 4
+        assert "for the full check, run" in ask("status")[1]["notes"][-1]
         cluster.leader.database.tables["vm_pool"] = {"7": UNSUPPORTED}
         status, answer = ask("rollback", "--check")
         assert (status, [one["id"] for one in answer["obstacles"]]) == (4, ["vtpm"])

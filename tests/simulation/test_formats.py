@@ -143,6 +143,7 @@ def test_the_record_of_a_cut_over(zone: Commands) -> None:
     written["prior"]["zone"]["name"] = goal.zone
     assert saved["prior"].pop("rollback") is None
     assert (saved["prior"].pop("revision"), saved["prior"].pop("is_rolled")) == (0, False)
+    assert saved["prior"].pop("inherited") == ""
     assert saved == written
     # Versions before did not write what was accepted, nor the progress of a rollback.
     del written["prior"]["accepted"]

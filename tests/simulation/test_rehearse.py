@@ -13,6 +13,7 @@ from tests.fakes.simulated.raft import endpoint
 from tests.fakes.simulated.tool import OLD, Tool
 from tests.fakes.simulated.trial_copy import FakeMigrations, FakeMigrator
 
+from onebaton.cloud.checks import make_failure
 from onebaton.cutover.rehearse import DATABASES_AT_ONCE, SPARE_BYTES, Rehearsal, estimate_offline
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model.cutover import CutoverPhase, CutoverRecord
@@ -36,6 +37,7 @@ class Stage:
     migrations: FakeMigrations
     goal: DesiredState
     isolated: list = field(default_factory=list)
+    lacking: list = field(default_factory=list)
 
     def rehearse(self, *accepted: str, keep: bool = False) -> RehearsalView:
         ctx = Tool(self.cluster, self.goal).ctx
@@ -49,6 +51,7 @@ class Stage:
             self.isolate,
             -1,
             lambda *_: None,
+            lambda *_: self.lacking,
         )
         return rehearsal.run(accepted=AcceptedLosses.parse(accepted).tables, keep=keep)
 
@@ -436,9 +439,17 @@ def test_inner_parts_are_shown_only_with_verbose():
     tool, reporter = Tool(there.cluster, there.goal), ListReporter()
     ctx = replace(tool.ctx, reporter=reporter)
     parts = there.migrations, there.goal, "", Stopwatch(ctx), there.isolate, -1
-    rehearsal = Rehearsal(ctx, *parts, try_workloads=lambda _server, _node: None)
+    rehearsal = Rehearsal(ctx, *parts, try_workloads=lambda *_: None, compare_files=lambda *_: ())
     parts = rehearsal.run(accepted=(), keep=False).parts
     notes, details = "\n".join(reporter.notes), "\n".join(reporter.details)
     assert "starting OpenNebula 7.0.2 in isolation" in notes
     assert "rows that test the sync" in details
     assert all((part.what in notes) != (part.what in details) for part in parts)
+
+
+def test_a_file_that_the_node_lacks_blocks_the_rehearsal():
+    there = stage()
+    there.lacking.append(make_failure("reference:/etc/motd.guest", "z-b1", "needed by template 3"))
+    (refusal,) = there.rehearse().refusals
+    assert "/etc/motd.guest is missing on z-b1" in refusal
+    assert "Sunstone" not in refusal

@@ -63,7 +63,7 @@ def rollback(tmp_path, capsys, cluster, cloud):
 def test_check_separates_obstacles_warnings_and_what_is_not_proved(rollback, cloud):
     status, answer = rollback("--check")
     assert (status, ids(answer["warnings"])) == (0, ["edited-file"])
-    assert "fsck" in ids(answer["not_proved"])
+    assert ids(answer["not_proved"]) == ["space", "services"]
     cloud.on_old = lack_hook
     status, answer = rollback("--check")
     assert (status, answer["keeps_writes"], ids(answer["obstacles"])) == (4, False, ["hook:h"])

@@ -284,8 +284,9 @@ def test_databases_that_cannot_be_dumped_are_not_dropped(cluster):
 
 def test_a_full_disk_is_refused_before_anything_is_copied(cluster):
     cluster.machines["z-a3"].disk_free_bytes = 0
-    with pytest.raises(RefusedError, match="z-a3"):
+    with pytest.raises(RefusedError) as refusal:
         Tool(cluster, ACCEPTING).rollback()
+    assert "does not fit on z-a3" in refusal.value.summary
     assert_served_by_the_new(cluster, GOAL)
 
 
@@ -317,3 +318,18 @@ def test_wrong_quota_counters_are_corrected_on_the_way_or_named(cluster, monkeyp
     assert cluster.leader.database.tables.get("user_quotas") == (None if fails else {"2": "right"})
     (note,) = (note for note in tool.report.notes if counter in note)
     assert ("not corrected" in note) == fails
+
+
+def test_a_named_object_does_not_cost_the_other_writes(cluster):
+    def roll_back(word: str) -> None:
+        accepted = AcceptedLosses.parse([word])
+        Tool(cluster, replace(GOAL, cut=replace(GOAL.cut, accepted=accepted))).rollback()
+
+    write_vm(cluster, UNSUPPORTED)
+    for word in ("row:*", "row:vm_pool:8", "vm:7"):
+        with pytest.raises(BlockedError) as refusal:
+            roll_back(word)
+        assert "--accept-loss row:vm_pool:7" in refusal.value.summary
+    roll_back("row:vm_pool:7")
+    assert_served_by_the_old(cluster)
+    assert cluster.leader.database.tables["vm_pool"] == {"7": UNSUPPORTED}

@@ -11,7 +11,7 @@ from onebaton.adoption.files import Files
 from onebaton.adoption.firewall.translate import find_firewall, is_firewall_tool, merge_firewalls
 from onebaton.adoption.interpreters import find_mismatch, fit_to_system
 from onebaton.adoption.item import Item
-from onebaton.adoption.needs import PASSWORD_ITEM, Forecast, Need, parse_needs
+from onebaton.adoption.needs import PASSWORD_ITEM, Forecast, Need, keep_needed, parse_needs
 from onebaton.adoption.scan import Scan, scan, scan_needs
 from onebaton.adoption.services import list_unit_files
 from onebaton.adoption.software import Software
@@ -66,7 +66,8 @@ def take(
             return items, []
         kept = {item.id for item in items if item.fate != "dropped" or item.doubt or item.package}
         paths = (entry.path for entry in machine.entries if debian_path(entry.path) in kept)
-        return items, [*parse_needs(host.name, scan_needs(ssh, host, paths, database), machine)]
+        needs = [*parse_needs(host.name, scan_needs(ssh, host, paths, database), machine)]
+        return [*keep_needed(items, needs)], needs
 
     answers = query_each(hosts, read)
     found = {name: answer for name, answer in answers.items() if not isinstance(answer, Unknown)}

@@ -55,6 +55,11 @@ class Need:
     is_foreign: bool = False
 
     @property
+    def is_data(self) -> bool:
+        """Whether an object takes the file into a VM's context. ``file`` names that object."""
+        return self.origin == OBJECTS and not self.file.startswith("/")
+
+    @property
     def item(self) -> str:
         """Its name in ``inventory.dropped``, and in the checks of a rollout."""
         if self.origin.startswith("hook:"):
@@ -74,6 +79,14 @@ def parse_needs(server: str, rows: Iterable[Sequence[str]], machine: Scan) -> It
         files = debian_path(origin), debian_path(file)
         place, is_foreign = debian_path(found_at), not machine.is_like_image
         yield Need(server, *files, kind, name, place, can_carry, package, item, is_foreign)
+
+
+def keep_needed(items: Iterable[Item], needs: Iterable[Need]) -> Iterator[Item]:
+    """Carry the files that objects need, although their names are those of a machine's own."""
+    needed = {need.place for need in needs if need.is_data and need.can_carry}
+    for item in items:
+        is_lost = item.id in needed and item.fate == "dropped" and not item.doubt
+        yield replace(item, fate="carried", group="", package="") if is_lost else item
 
 
 @dataclass(frozen=True)
@@ -141,7 +154,8 @@ class Forecast:
         if is_provided or any(is_below(path, mount) for mount in self.mount_points):
             return None
         is_standard = path in _STANDARD_DIRECTORIES or debian.is_platform_file(path)
-        if is_standard or (not below and _may_be_generated(path)):
+        is_operators_data = need.is_data and bool(below)
+        if (is_standard and not is_operators_data) or (not below and _may_be_generated(path)):
             return None
         doubt = f"new nodes lack {path}"
         if fate is None and not below and need.can_carry:

@@ -1,8 +1,9 @@
 """What worked under the old leader: the baseline for the checks after a rollout."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from onebaton.model.world import World
+from onebaton.model.zone import GRPC_PORT, supports_grpc, version_key
 from onebaton.ports import Store
 from onebaton.state.store import Note
 
@@ -18,6 +19,7 @@ class Baseline:
     :param digest: the build of the rollout.
     :param is_verified: the cloud has worked on that build since.
     :param sites: the URL and the HTTP status of each of its web sites.
+    :param release: that the leader ran; empty in the records of earlier versions of onebaton.
     """
 
     passed: tuple[tuple[str, str], ...] = ()
@@ -27,6 +29,15 @@ class Baseline:
     digest: str = ""
     is_verified: bool = False
     sites: tuple[tuple[str, int], ...] = ()
+    release: str = ""
+
+    def expect_of(self, release: str) -> "Baseline":
+        """What the release that serves has to offer. After a rollback, it is an older one."""
+        if self.release and version_key(release) < version_key(self.release):
+            return Baseline()
+        if supports_grpc(release):
+            return self
+        return replace(self, ports=tuple(port for port in self.ports if port != GRPC_PORT))
 
     def is_due(self, world: World) -> bool:
         """Whether a node of the rollout leads, and the cloud has not been seen to work since."""

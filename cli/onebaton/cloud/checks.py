@@ -3,8 +3,10 @@
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Literal, NamedTuple
 
+from onebaton.config.packages import REMOVED_PORTS
 from onebaton.errors import StepFailedError
 from onebaton.model.finding import Finding
+from onebaton.model.zone import GRPC_PORT
 from onebaton.util.lists import grouped, name_some
 
 #: How many failures a message lists.
@@ -69,14 +71,11 @@ _MESSAGES = {
     ),
     "raft-port": (
         "the other new nodes cannot call {node} on port {name}, which Raft needs",
-        "Let the new nodes reach each other there: check firewalls and security groups. For port "
-        "2634, also check GRPC_PORT and GRPC_LISTEN_ADDRESS in oned.conf, and move any other "
-        "service that listens there.",
+        "Let the new nodes reach each other there: check firewalls and security groups.",
     ),
     "reference": (
         "{name} is missing on {node}",
-        "Bake or carry what is missing, or change the file that needs it. A proxy for the Ruby "
-        "Sunstone (9869, 29876) needs FireEdge's port 2616 from OpenNebula 7.0 on.",
+        "Bake or carry what is missing, or change the file or object that needs it.",
     ),
     "database-user": (
         "MariaDB on {node} lacks the account {name}",
@@ -108,6 +107,14 @@ _MESSAGES = {
     "checks": ("{node} cannot be checked", "Check its ssh, its database and its mounts."),
     "": ("{node} lacks {name}", "Name it in inventory.carried."),
 }
+_FOR_SUNSTONE = "OpenNebula 7.0 has no Ruby Sunstone: point its proxy at FireEdge's port 2616."
+#: These items have a cause of their own.
+_REMEDIES = {
+    **{f"reference:port:{port}": _FOR_SUNSTONE for port in REMOVED_PORTS},
+    f"raft-port:{GRPC_PORT}": f"{_MESSAGES['raft-port'][1]} Also check GRPC_PORT and "
+    "GRPC_LISTEN_ADDRESS in oned.conf, and move any other service that listens there.",
+}
+_FOR_OWN_UNIT = "Read its log there, in /var/log/one and with `journalctl -u`."
 
 
 class Result(NamedTuple):
@@ -126,6 +133,7 @@ def make_failure(item: str, node: str, evidence: str, parts: Iterable[str] = (""
     """Its id is the item. Its subjects are the node, then the failing parts, e.g. missing files."""
     kind, _, name = ("", "", item) if item.startswith("/") else item.partition(":")
     what, remedy = _MESSAGES[kind]
+    remedy = _FOR_OWN_UNIT if item.startswith("unit:opennebula") else _REMEDIES.get(item, remedy)
     return Finding(
         item, what.format(node=node, name=name), evidence, remedy, subjects=(node, *parts)
     )

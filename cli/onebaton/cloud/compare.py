@@ -23,6 +23,7 @@ from onebaton.cloud.monitors import read_monitors
 from onebaton.cloud.old_servers import Checked, OldServers
 from onebaton.cloud.probe import LOCALHOST, Probe, Services, Targets, choose_reverse_logins
 from onebaton.cloud.raft_ports import RaftPorts
+from onebaton.cloud.references import compare_files
 from onebaton.cloud.sites import Answer, ask_sites, compare_sites, port_of
 from onebaton.cloud.surface import Surface
 from onebaton.cloud.survey import survey_cloud
@@ -54,8 +55,8 @@ PAUSE_S = 2.0
 WEB_LOGIN = ("web:fireedge", "")
 #: The part of a unit's item that says that it ran on the leader.
 _RUNNING = "running"
-#: The failing part of a host in that state. Waiting would not change it.
-_IN_ERROR = "state ERROR"
+#: The failing part of a host in the state ERROR, or of a failed unit. Waiting would not change it.
+_IN_ERROR = "error"
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,6 +117,13 @@ class SshCloud(Cloud):
         return replace(baseline, sites=sites), replace(
             findings, warnings=(*findings.warnings, *warnings)
         )
+
+    def compare_files(self, ctx: StepContext, leader: SshTarget, node: SshTarget) -> list[Finding]:
+        compare = partial(compare_files, self.probe, leader, node)
+        if not (failures := [found for found in compare() if self._is_required(found.id)]):
+            return []
+        ctx.clock.sleep(PAUSE_S)
+        return confirmed(failures, compare())
 
     def _check_raft_ports(
         self, ctx: StepContext, world: World, nodes: Sequence[SshTarget], seen: Seen
@@ -381,6 +389,11 @@ class SshCloud(Cloud):
         if not baseline.is_verified:
             down |= dict.fromkeys(sorted(ran - services.running), "it ran on the former leader")
         down = {unit: why for unit, why in down.items() if self._is_required(f"unit:{unit}")}
+        # Right after a leader change, the supervisor may be about to start a failed unit.
+        if failed := sorted(services.failed.intersection(down) if strict else ()):
+            return [
+                make_failure(f"unit:{u}", leader.name, "it has failed", [_IN_ERROR]) for u in failed
+            ]
         return [
             *(make_failure(f"port:{port}", leader.name, why) for port, why in reasons.items()),
             *(make_failure(f"unit:{unit}", leader.name, why) for unit, why in down.items()),

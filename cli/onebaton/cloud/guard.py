@@ -81,6 +81,9 @@ class Cloud(Protocol):
     ) -> tuple[Baseline, Findings]:
         """Find what works on the leader but not on these seeded nodes; publish their host keys."""
 
+    def compare_files(self, ctx: StepContext, leader: SshTarget, node: SshTarget) -> list[Finding]:
+        """Find the files and programs that the cloud needs, and that a rehearsal's node lacks."""
+
     def verify(
         self, ctx: StepContext, world: World, baseline: Baseline, *, strict: bool
     ) -> Findings:
@@ -175,7 +178,9 @@ class CloudGuard:
         if findings.checked:
             self.ctx.reporter.note(f"checked from {names}: {', '.join(findings.checked)}")
         if Situation(desired, world).old_leads:
-            self.note.save(self._with_unverified(replace(baseline, digest=desired.build), world))
+            release = leader_of(world).version or ""
+            baseline = replace(baseline, digest=desired.build, release=release)
+            self.note.save(self._with_unverified(baseline, world))
         self._compared |= dict.fromkeys(nodes, ctx.clock.monotonic())
 
     def _with_unverified(self, baseline: Baseline, world: World) -> Baseline:
@@ -213,7 +218,10 @@ class CloudGuard:
         """Verify the cloud, add that step to the report, and raise CloudError on failure."""
         clock, baseline = self.ctx.clock, self.note.load()
         started_at, begin = clock.now(), clock.monotonic()
-        findings = self.cloud.verify(ctx or self.ctx, world, baseline or Baseline(), strict=strict)
+        expected = baseline or Baseline()
+        if world.leader is not None and world.leader.version:
+            expected = expected.expect_of(world.leader.version)
+        findings = self.cloud.verify(ctx or self.ctx, world, expected, strict=strict)
         unsynced, in_sync = self.ctx.role.reached_in(world).verify()
         checked = (*findings.checked, *filter(None, [in_sync]))
         findings = replace(findings, failures=(*findings.failures, *unsynced), checked=checked)

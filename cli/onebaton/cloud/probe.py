@@ -121,6 +121,7 @@ class Services:
     :param down: services of the leader that are enabled and do not run.
     :param library: the Ruby library that its drivers need on hypervisors; empty if none.
     :param running: services of the leader that run and listen.
+    :param failed: those of OpenNebula that systemd does not start again.
     """
 
     machine: str
@@ -129,6 +130,7 @@ class Services:
     down: tuple[str, ...]
     library: str
     running: frozenset[str] = frozenset()
+    failed: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,7 +155,8 @@ class Probe:
         ports = tuple((int(row[1]), row[2], row[3]) for row in rows if row[0] == "port")
         machine, library = "".join(of("machine")), "".join(of("library"))
         units, running = frozenset(of("unit")), frozenset(of("running"))
-        return Services(machine, ports, units, tuple(of("down")), library, running)
+        down, failed = tuple(of("down")), frozenset(of("failed"))
+        return Services(machine, ports, units, down, library, running, failed)
 
     def read_monitored(self, leader: SshTarget, *, window_s: float) -> Mapping[str, str]:
         """OpenNebula's error for each host in that state, and "" for each that has reported."""

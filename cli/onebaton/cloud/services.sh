@@ -16,6 +16,7 @@ for name in flow gate form ks; do
     printf 'down\t%s\n' $unit
   fi
 done
+systemctl list-units --state=failed --plain --no-legend 'opennebula*.service' | awk '{ print "failed\t" $1 }'
 # From OpenNebula 7.0 on the drivers need a library of the node packages.
 if grep -q -s load_opennebula_paths /var/lib/one/remotes/im/kvm.d/monitord-client.rb; then
   printf 'library\tload_opennebula_paths\n'

@@ -39,7 +39,8 @@ def rollback(
     call: Call,
     *,
     check: Annotated[
-        bool, Option("--check", help="Only check whether the writes can be kept; status 4 if not.")
+        bool,
+        Option("--check", help="Prove on copies that the writes can be kept; status 4 if not."),
     ] = False,
     discard_writes: Annotated[
         bool,
@@ -53,7 +54,8 @@ def rollback(
     """Roll back the last cut-over: the old generation serves again, with all writes since the cut.
 
     The rollback is refused while an object uses something that the old release cannot store or
-    run. If the rollback is interrupted, run it again.
+    run. The error names the `--accept-loss` with which all other writes are kept. If the rollback
+    is interrupted, run it again.
 
     All writes since the cut are discarded in three cases: with --discard-writes, in a federation,
     and if onebaton has no conversion between the two releases. If VMs, images or leases have

@@ -22,6 +22,7 @@ from onebaton.cutover.limits import allowed_outage_s
 from onebaton.cutover.rules import not_too_old, refuse_losses
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError
 from onebaton.model.cutover import ONEDB_TIMEOUT_S, OnedbRun
+from onebaton.model.finding import Finding
 from onebaton.model.image import Image
 from onebaton.model.node import NodeSpec, NodeState, SshTarget
 from onebaton.model.world import Member
@@ -78,6 +79,7 @@ class Rehearsal:
     :param revision: the revision of the rehearsal's node; it is negative.
     :param try_workloads: tries the workloads on a server's release and on the node's release. It
         returns ``None`` in a clone.
+    :param compare_files: finds what the cloud needs on a server, and the node lacks.
     """
 
     ctx: StepContext
@@ -88,6 +90,7 @@ class Rehearsal:
     isolate: Callable[[SshTarget, SshTarget], None]
     revision: int
     try_workloads: Callable[[SshTarget, SshTarget], WorkloadsView | None]
+    compare_files: Callable[[SshTarget, SshTarget], Sequence[Finding]]
 
     def run(self, *, accepted: Collection[str], keep: bool) -> RehearsalView:
         """Rehearse, then remove the node.
@@ -106,6 +109,8 @@ class Rehearsal:
                 local_files = self._estimate_files(leader_of(situation.world))
                 view = self._migrate_copies(source, host, accepted, view, local_files)
             view = self._add_trials(source.host, host, view)
+            lacking = self.compare_files(leader_of(situation.world).host, host)
+            view = replace(view, refusals=(*view.refusals, *map(str, lacking)))
         except (OnebatonError, KeyboardInterrupt):
             try:
                 self._clean_up(spec, keep=keep)

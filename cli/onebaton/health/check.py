@@ -56,6 +56,7 @@ class DoctorInputs:
     :param placement: of the existing and the desired nodes.
     :param host_findings: of the hypervisors' pre-flight; ``None`` if it did not run.
     :param zones: of the federation, if there is one.
+    :param plan_refusals: why a plan is refused; ``None`` if none was tried.
     """
 
     situation: Situation
@@ -68,6 +69,7 @@ class DoctorInputs:
     placement: Placement = field(default_factory=Placement)
     host_findings: tuple[Finding, ...] | None = None
     zones: tuple[FederatedZone, ...] | Unknown = ()
+    plan_refusals: tuple[Finding, ...] | None = None
 
     @property
     def members(self) -> tuple[Member, ...]:

@@ -29,6 +29,7 @@ class DoctorView:
     observed_at: float
     blocked: bool
     rows: tuple[Diagnosis, ...]
+    not_checked: tuple[str, ...] = ()
 
 
 #: In the order in which an operator would ask.

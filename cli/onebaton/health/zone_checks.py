@@ -334,6 +334,14 @@ def under_way(case: DoctorInputs) -> Iterator[Finding]:
     yield seen(change.describe(world) or "nothing is unfinished")
 
 
+@check("plan", because="a rollout plans first, and is refused for the same reasons")
+def plan(case: DoctorInputs) -> Iterator[Finding]:
+    """The repository and the platform allow a plan."""
+    yield from from_gate(case.plan_refusals or ())
+    is_tried = case.plan_refusals is not None
+    yield seen("a plan was made" if is_tried else "it is tried once nothing else blocks")
+
+
 @check("seeds", because="the leader keeps only LOG_RETENTION records, and sends no snapshot")
 def seeds(case: DoctorInputs) -> Iterator[Finding]:
     """No server runs on a database that cannot catch up."""
@@ -377,7 +385,7 @@ def stranded(case: DoctorInputs) -> Iterator[Finding]:
 
 @check("rollback", because="the old release cannot hold all that the new one can", blocks=False)
 def rollback_keeps_writes(case: DoctorInputs) -> Iterator[Finding]:
-    """A rollback can keep the writes since the cut."""
+    """A quick search finds no obstacle to a rollback."""
     found = case.checkup.rollback_obstacles
     if isinstance(found, Unknown):
         yield from unknown([ZONE], found.reason)

@@ -94,6 +94,8 @@ class CutoverRecord:
     :param rollback: it is there as long as the old servers may have other databases than their own,
         so also while the new generation still serves, or serves again.
     :param is_rolled: a later rollout has begun to replace its new nodes.
+    :param inherited: what those nodes had inherited of the configuration, as their record has it.
+        It is saved before they are replaced, to tell later edits from onebaton's own.
     """
 
     zone: Zone
@@ -111,6 +113,7 @@ class CutoverRecord:
     rollback: RollbackProgress | None = None
     revision: int = 0
     is_rolled: bool = False
+    inherited: str = ""
 
     def leads_to(self, build: str) -> bool:
         """Whether a rollout to this build is this cut-over, and not a later one."""

@@ -1,5 +1,6 @@
 """An assessment on the terminal: its result first, then each finding with its remedy."""
 
+from onebaton.health.coverage import list_unchecked
 from onebaton.report.parts import Line, Parts
 from onebaton.report.rehearsal import describe_tried, list_lines
 from onebaton.util.plural import plural
@@ -22,4 +23,5 @@ def describe_assessment(view: AssessmentView) -> Parts:
         yield ""
         yield from list_lines("not covered by the trials", view.workloads.not_covered)
     yield ""
+    yield from list_unchecked("doctor")
     yield "production is unchanged; to prepare the upgrade: `onebaton adopt`"

@@ -285,6 +285,8 @@ def error_block(error: OnebatonError, width: int | None = None) -> str:
         lines.append(wrap(error.resolution, width, first="→ ", further="  "))
     if error.settings:
         lines += ["→ To accept these losses in cluster.yaml instead:", error.settings]
+    if error.outcome:
+        lines.append(wrap(error.outcome, width, further="  "))
     if error.alert:
         lines.append(wrap(f"warning: {error.alert}", width, further="  "))
     return "\n".join(lines) + "\n"

@@ -71,7 +71,8 @@ def list_results(view: ReportView) -> list[str]:
     kinds = {step.step_id.partition(":")[0] for step in view.steps}
     terms = [sample.term for sample in view.samples if sample.term is not None]
     # Across a bootstrap, cut-over, rollback or recovery, terms do not count elections.
-    if terms and not {"found", "cut-over", "reinstate", "recover"} & kinds:
+    # Nor has a resumed run seen all of them.
+    if terms and not view.resumes and not {"found", "cut-over", "reinstate", "recover"} & kinds:
         # Each election begins a new term.
         count = terms[-1] - terms[0]
         parts.append({0: "no election", 1: "one election"}.get(count, f"{count} elections"))
@@ -137,6 +138,13 @@ def _list_runs(store: Store) -> list[str]:
         if run not in found and [e.event for e in read(store, run)][-1:] != ["finished"]:
             found.add(run)
     return sorted(found)
+
+
+def load_rollouts(store: Store, since: float) -> list[ReportView]:
+    """The reports of the runs that have worked on a rollout since that time."""
+    names = [run for run in _list_runs(store) if run.endswith("-rollout")][-LAST_RUNS:]
+    views = (load(store, run) for run in names)
+    return [view for view in views if (view.ended_at or 0.0) >= since]
 
 
 def newest_run(store: Store) -> str:

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from onebaton.health.coverage import list_unchecked
 from onebaton.health.evidence import amount
 from onebaton.report.parts import (
     Columns,
@@ -41,6 +42,7 @@ def describe_rehearsal(view: RehearsalView, *, verbose: bool) -> Parts:
     if view.kept_as:
         yield f"report: {view.kept_as}"
     if not is_blocked:
+        yield from list_unchecked("rollout")
         yield "next: `onebaton plan`, then `onebaton rollout`"
 
 

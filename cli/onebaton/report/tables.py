@@ -264,6 +264,7 @@ def _doctor(view: DoctorView, *, verbose: bool) -> Parts:
     left_out = f", {len(unknown)} could not run" if unknown else ""
     hint = "" if verbose else "; --verbose shows them"
     yield Line(f"{plural(len(passed), 'check')} passed{left_out}{hint}", "dim")
+    yield from view.not_checked
 
 
 def _by_machine(unknown: Iterable[Diagnosis], *, down: set[str]) -> Iterator[Diagnosis]:
@@ -284,7 +285,7 @@ def _by_machine(unknown: Iterable[Diagnosis], *, down: set[str]) -> Iterator[Dia
 
 def _rollback(view: RollbackView) -> Parts:
     for evidence, whats in grouped((row.evidence, row.what) for row in view.not_proved).items():
-        yield f"not checked yet; {evidence}:"
+        yield f"{evidence}:" if evidence.startswith("Checked ") else f"Not checked ({evidence}):"
         yield from (Line(what, "", "  - ", "    ") for what in whats)
     for row in view.warnings:
         yield Line(f"warning: {row.what}: {row.evidence}", "yellow")

@@ -16,12 +16,12 @@ from onebaton.cutover.auto_restart import arm_auto_restart
 from onebaton.errors import (
     DeadlineError,
     OnebatonError,
-    RefusedError,
     StepFailedError,
     UnavailableError,
 )
 from onebaton.localfiles.surveying import Machines
 from onebaton.model.cutover import CutoverRecord, CutoverState, RollbackMethod
+from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
 from onebaton.model.world import World
 from onebaton.rollback.held import HeldServers
@@ -29,6 +29,7 @@ from onebaton.rollback.methods import Method, Switch, remove_new_rules
 from onebaton.rollback.model import Sides
 from onebaton.rollback.ports import Conversion, Reversal
 from onebaton.rollback.quotas import Repair, correct_quotas
+from onebaton.rollback.refusals import refuse_obstacles
 from onebaton.rollback.undo import undo
 from onebaton.rollout.steps.files import FileHandOver
 from onebaton.rollout.steps.step import StepContext, preparing
@@ -58,10 +59,8 @@ class KeepWrites(Method):
     @contextmanager
     def switching(self, switch: Switch) -> Iterator[Sequence[str]]:
         ctx, source = switch.ctx, switch.sides.new[0]
-        _require_space(ctx, switch.sides)
         with ExitStack() as afterwards:
-            conversion = afterwards.enter_context(self.reversal.convert(switch.sides))
-            notes = [*conversion.prepare()]
+            conversion, notes = afterwards.enter_context(proving(ctx, self.reversal, switch.sides))
             notes += correct_quotas(switch, conversion.list_inherited_errors(), self.repair)
             self.require_cloud(switch.world, switch.record)
             files = _copy_files_back(switch)
@@ -82,7 +81,7 @@ class KeepWrites(Method):
                 recheck()
                 if ctx.cutover.auto_restart.is_abandoned(switch.old.source):
                     raise _explain_late(limit_s)
-                switch.begin(self.kind, notes)
+                switch.begin(self.kind, [*notes, *_describe_exempted(conversion)])
                 _transfer_last_writes(switch, conversion, files, leader, limit_s)
                 # A run that took the lock from this stalled one may have opened its own decision.
                 ctx.require_lock()
@@ -91,7 +90,7 @@ class KeepWrites(Method):
             on_each(switch.new.hosts, ctx.cutover.auto_restart.cancel_auto_restart)
             if held.keeps_old_quotas and conversion.has_new_settings():
                 notes.append(_OLD_QUOTAS)
-            yield notes
+            yield [*notes, *_describe_exempted(conversion)]
 
     def _release(self, switch: Switch, limit_s: float) -> None:
         """Release the old leader; undo the rollback if it is too late for that.
@@ -132,6 +131,20 @@ class KeepWrites(Method):
         return remove_new_rules(self.reversal, switch.sides.old[0])
 
 
+@contextmanager
+def proving(
+    ctx: StepContext, reversal: Reversal, sides: Sides
+) -> Iterator[tuple[Conversion, list[str]]]:
+    """Convert copies of the database, and prove them. Yields the conversion, and its notes."""
+    _require_space(ctx, sides)
+    with reversal.convert(sides, ctx.accepted.items) as conversion:
+        yield conversion, [*conversion.prepare()]
+
+
+def _describe_exempted(conversion: Conversion) -> list[str]:
+    return [f"{one.what}. {one.remedy}" for one in conversion.list_exempted()]
+
+
 def _require_space(ctx: StepContext, sides: Sides) -> None:
     """Refuse unless the disks have room for the copies and their proofs.
 
@@ -140,11 +153,9 @@ def _require_space(ctx: StepContext, sides: Sides) -> None:
     facts = on_all((*sides.old, sides.prover), ctx.frontends.facts)
     needed = COPIES * max(one.database_bytes for one in facts.values())
     if short := [host.name for host, one in facts.items() if one.disk_free_bytes <= needed]:
-        raise RefusedError(
-            f"the converted database does not fit on {', '.join(short)}: nothing was changed",
-            resolution=f"Free {needed >> 20} MiB on the database's disk there, then run the same "
-            "command again.",
-        )
+        what = f"the converted database does not fit on {', '.join(short)}"
+        remedy = "Make room on the database's disk there."
+        refuse_obstacles([Finding("space", what, f"it needs {needed >> 20} MiB", remedy)])
 
 
 def _copy_files_back(switch: Switch) -> FileHandOver:

@@ -1,6 +1,6 @@
 """What a rollback needs of the databases of both generations."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import AbstractContextManager
 from typing import Protocol
 
@@ -21,6 +21,9 @@ class Conversion(Protocol):
 
     def list_inherited_errors(self) -> Sequence[str]:
         """What ``fsck`` has found in :meth:`prepare`, both in the copy and in the new database."""
+
+    def list_exempted(self) -> Sequence[Finding]:
+        """A warning for each named object that has had an obstacle so far."""
 
     def follow(self, source: SshTarget, *, timeout_s: float) -> None:
         """Convert what was written meanwhile."""
@@ -60,8 +63,13 @@ class Reversal(Protocol):
         :param is_thorough: convert every changed row in memory, instead of searching for features.
         """
 
-    def convert(self, sides: Sides) -> AbstractContextManager[Conversion]:
-        """Open a conversion; copies that were not activated are removed after the block."""
+    def convert(
+        self, sides: Sides, named: Collection[str] = ()
+    ) -> AbstractContextManager[Conversion]:
+        """Open a conversion; copies that were not activated are removed after the block.
+
+        :param named: the values of ``--accept-loss``. The obstacles of these objects do not block.
+        """
 
     def can_hold(self, old: SshTarget) -> bool:
         """Whether this machine has the firewall that a held server needs."""

@@ -51,5 +51,5 @@ def explain_obstacles(obstacles: Sequence[Finding]) -> BlockedError:
 
 
 def refuse_obstacles(obstacles: Sequence[Finding]) -> None:
-    if obstacles:
-        raise explain_obstacles(obstacles)
+    if blocking := [one for one in obstacles if one.blocks]:
+        raise explain_obstacles(blocking)

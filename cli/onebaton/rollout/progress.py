@@ -56,8 +56,10 @@ def goal_of(
     world: World | None = None,
     before: RolloutRecord | None = None,
 ) -> RolloutRecord:
-    """The record of a rollout; it keeps the ``strangers`` of an earlier run of the same one."""
+    """The record of a rollout; it keeps the beginning and ``strangers`` of an earlier run."""
     image = desired.image
+    if before is not None and before.build == desired.build:
+        began_at = before.began_at
     members = world.members if world is not None else ()
     endpoints = tuple(member.server.endpoint for member in members)
     strangers = [*(before.strangers if before and before.digest == image.digest else ())]

@@ -21,6 +21,7 @@ from onebaton.operations.handover.driver_results import Run, StillRunningError
 from onebaton.operations.model import Origin
 from onebaton.operations.recovery import StrandedError
 from onebaton.report import kept
+from onebaton.report.outcome import describe_outcome
 from onebaton.rollout.events import Event, EventStream, Listener, Observed
 from onebaton.rollout.interim import InterimStep
 from onebaton.rollout.numbers import StepNumbers
@@ -59,6 +60,8 @@ class Change:
         self.run = name_run(context, command.split(maxsplit=1)[0])
         self._journal = Journal(context.store, context.clock, self.run)
         self.numbers: StepNumbers | None = None
+        #: The reports of the earlier runs of the same change.
+        self.earlier: Sequence[ReportView] = ()
         self._probes: list[ServerProbe] = []
         self._stops = StopRequests(context.reporter)
         self._is_reporting = False
@@ -102,6 +105,14 @@ class Change:
         return RecoveryRun(self.context, self.recorder)
 
     @cached_property
+    def _last_world(self) -> World | None:
+        """The zone when the run has ended; ``None`` if it cannot be observed."""
+        try:
+            return observe_once(self.context)
+        except OnebatonError:
+            return None
+
+    @cached_property
     def alert(self) -> str:
         """The alert about hypervisors that cannot run the zone's drivers.
 
@@ -109,7 +120,7 @@ class Change:
         """
         if self.context.config.clone is None and self.recorder.ending != "interrupted":
             with contextlib.suppress(OnebatonError):
-                return read_alert(self.context, observe_once(self.context))
+                return read_alert(self.context, self._last_world) if self._last_world else ""
         return ""
 
     def carry_out(self, world: World, decide: Callable[[World], Plan]) -> bool:
@@ -298,7 +309,7 @@ class Change:
                 raise
             recorder.record_failure(error, resume or self.resume_command)
             if isinstance(error, OnebatonError):
-                error.alert = self.alert
+                error.alert, error.outcome = self.alert, self._describe_outcome()
             ended = f"{self.command.split(maxsplit=1)[0]} {recorder.ending}"
             is_served = isinstance(error, CloudError | StrandedError | StillRunningError)
             what = str(error) if is_served else ended
@@ -317,25 +328,42 @@ class Change:
         finally:
             self._is_reporting = is_nested
 
+    def _describe_outcome(self) -> str:
+        """An interrupted run ends at once, and does not look at the zone again."""
+        if self.recorder.ending == "interrupted":
+            return ""
+        if (world := self._last_world) is None:
+            return "the zone's state is unknown: see `onebaton status`"
+        return describe_outcome(world, self._gaps())
+
     def _gaps(self) -> tuple[GapRow, ...]:
-        return _keep_longest(gap for probe in self._probes for gap in probe.gaps())
+        own = (gap for probe in self._probes for gap in probe.gaps())
+        earlier = (gap for view in self.earlier for gap in view.gaps if gap.target == "VIP")
+        return _keep_longest(own, earlier)
 
     def _keep(self, view: ReportView) -> ReportView:
         """Save the report in all formats, with its location as the last note."""
         location = f"{self.context.config.state}/{kept.key_of(view.run, 'html')}"
         note = ClosingNote(f"report: {location}")
-        services = _keep_longest(gap for probe in self._probes for gap in probe.service_gaps())
+        services = _keep_longest(
+            (gap for probe in self._probes for gap in probe.service_gaps()),
+            (gap for earlier in self.earlier for gap in earlier.services),
+        )
         notes = (*view.notes, *self.recovery.notes, note)
         view = replace(view, notes=notes, alert=self.alert, services=services)
+        view = replace(view, resumes=tuple(earlier.run for earlier in self.earlier))
         kept.keep(self.context.store, view)
         self.recovery.forget()
         return view
 
 
-def _keep_longest(gaps: Iterable[GapRow]) -> tuple[GapRow, ...]:
-    """Return the longest gap of each target and kind: a run may be probed in several parts."""
+def _keep_longest(own: Iterable[GapRow], earlier: Iterable[GapRow]) -> tuple[GapRow, ...]:
+    """Return the longest gap of each target and kind: a change may be probed in several parts.
+
+    Those of earlier runs have no place in this run's timeline.
+    """
     longest: dict[tuple[str, str], GapRow] = {}
-    for gap in gaps:
+    for gap in (*own, *(replace(one, others=()) for one in earlier)):
         if gap.longest_s > longest.setdefault((gap.target, gap.kind), gap).longest_s:
             longest[gap.target, gap.kind] = gap
     return tuple(longest.values())

@@ -10,7 +10,7 @@ from onebaton.hypervisors.record import Records
 from onebaton.model.world import World
 from onebaton.node.config.overlay.fetch import ServerFiles
 from onebaton.node.inspection.facts import Configurations
-from onebaton.usecases.doctor import find_undecided
+from onebaton.usecases.doctor_inputs import find_undecided
 from onebaton.usecases.observation import observe, survey_cloud
 from onebaton.usecases.outdated import find_unbaked
 from onebaton.usecases.overlay import add_edits, read_servers

@@ -11,7 +11,7 @@ from onebaton.model.node import Node
 from onebaton.model.world import World
 from onebaton.rollout.desired import DesiredState
 from onebaton.usecases.change import Change
-from onebaton.usecases.doctor import find_undecided
+from onebaton.usecases.doctor_inputs import find_undecided
 from onebaton.usecases.plan import Decision
 
 

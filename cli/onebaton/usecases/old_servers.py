@@ -11,7 +11,7 @@ from onebaton.errors import OnebatonError
 from onebaton.model.cutover import CutoverRecord
 from onebaton.model.finding import BlockedError, Finding, Verdict
 from onebaton.model.losses import offer_losses
-from onebaton.model.node import NodeState
+from onebaton.model.node import NodeState, SshTarget
 from onebaton.model.world import World
 from onebaton.rollback.sides import find_sides, has_new_leader, may_have_served
 from onebaton.util.lists import grouped
@@ -62,10 +62,22 @@ def find_edits(context: Context, world: World, record: CutoverRecord) -> Sequenc
     if context.config.clone is not None or not may_have_served(world, record):
         return ()
     context.reporter.progress("looking for files that were edited since the cut")
+    new, old = _list_new_nodes(world, record), find_sides(world, record).old
+    inherited = read_inherited(context, world, record)
+    return context.inspector.find_edits(new, old, record.served_at or record.began_at, inherited)
+
+
+def read_inherited(context: Context, world: World, record: CutoverRecord) -> str:
+    """What onebaton wrote into the new nodes' configuration before the cut."""
+    if record.inherited or context.config.clone is not None:
+        return record.inherited
+    since = record.served_at or record.began_at
+    return context.inspector.read_inherited(_list_new_nodes(world, record), since)
+
+
+def _list_new_nodes(world: World, record: CutoverRecord) -> list[SshTarget]:
     nodes = (node for node in world.nodes if node.spec.address not in record.addresses)
-    new = [node.host for node in nodes if node.state is not NodeState.VANISHED]
-    old = find_sides(world, record).old
-    return context.inspector.find_edits(new, old, record.served_at or record.began_at)
+    return [node.host for node in nodes if node.state is not NodeState.VANISHED]
 
 
 def find_references(context: Context, world: World, record: CutoverRecord) -> Iterator[Finding]:

@@ -36,14 +36,14 @@ from onebaton.rollout.situation import Situation
 from onebaton.rollout.stages import WINDOW_STAGES, StagedPlan, assign_stages
 from onebaton.rollout.steps.step import leader_of
 from onebaton.state.secrets import resolve, withhold_secret_env
-from onebaton.usecases.doctor import collect_inputs
+from onebaton.usecases.doctor_inputs import collect_inputs
 from onebaton.usecases.forecast import read_durations
 from onebaton.usecases.host_run import list_host_warnings, observe_hosts
 from onebaton.usecases.observation import observe
 from onebaton.usecases.outdated import Differences, compare_repository
 from onebaton.usecases.renewal import plan_renewal
 from onebaton.usecases.target import Target
-from onebaton.usecases.workloads import judge_trials
+from onebaton.usecases.workloads import advise_trials, judge_trials
 
 #: How long the zone is watched for an election before a plan, in seconds: four heartbeats.
 WATCHED_S = 2.0
@@ -59,6 +59,7 @@ class Decision:
     :param preflight: what was read on the hypervisors for them.
     :param numbered: the ids of the steps as an earlier plan of this rollout has numbered them.
     :param effects: on VMs, templates and services, as far as they do not refuse the rollout.
+    :param advice: what the operator could still do before the rollout.
     :param renewal: of secrets. It comes first, so that new nodes are copied from current ones.
     """
 
@@ -74,11 +75,13 @@ class Decision:
     renewal: Plan = field(default_factory=Plan)
     durations: Durations = field(default_factory=Durations)
     effects: tuple[str, ...] = ()
+    advice: tuple[str, ...] = ()
 
     @property
     def warnings(self) -> tuple[str, ...]:
         differences = self.differences
         return (
+            *self.advice,
             *self.effects,
             *differences.warnings,
             *differences.follow_ups,
@@ -140,15 +143,20 @@ def decide(context: Context, target: Target, world: World) -> Decision:
     :raises RefusedError: if another change is unfinished, or if the planner, the platform or the
         doctor finds a reason against the rollout.
     """
-    decision = _plan_steps(context, target, world)
+    decision = plan_steps(context, target, world)
     desired, plan = decision.desired, decision.plan
-    nodes = first_nodes(world, plan)
-    # While the zone has no leader, the hand-over comes first, and does not wait for the platform.
-    if nodes is not None and without_busy_members(desired, world) is not None:
-        context.platform.pending(nodes)
+    require_platform(context, decision)
     examined, begun = _ask_doctor(context, desired, world, plan), context.notes.rollout.load()
     numbered = begun.steps if begun and begun.build == desired.build else ()
     return replace(decision, examined=examined, numbered=numbered)
+
+
+def require_platform(context: Context, decision: Decision) -> None:
+    """Refuse unless the platform can create the plan's first nodes."""
+    nodes = first_nodes(decision.world, decision.plan)
+    # While the zone has no leader, the hand-over comes first, and does not wait for the platform.
+    if nodes is not None and without_busy_members(decision.desired, decision.world) is not None:
+        context.platform.pending(nodes)
 
 
 def add_hosts(context: Context, decision: Decision, only: frozenset[int] | None = None) -> Decision:
@@ -183,7 +191,7 @@ def read_settings(options: Options) -> dict[str, str]:
     return settings
 
 
-def _plan_steps(context: Context, target: Target, world: World) -> Decision:
+def plan_steps(context: Context, target: Target, world: World) -> Decision:
     desired = target.choose(world)
     findings = [*context.notes.read_pending().against_rollout(desired, world)]
     refuse_if_any(desired.zone, findings, retry_command="onebaton plan")
@@ -193,8 +201,9 @@ def _plan_steps(context: Context, target: Target, world: World) -> Decision:
     decision = Decision(desired, world, plan, None, differences=differences, durations=durations)
     if decision.staged.must_continue or target.compare(world).is_committed:
         return decision
-    effects = judge_trials(context, Situation(desired, world))
-    return replace(decision, effects=effects, renewal=plan_renewal(context, world))
+    situation = Situation(desired, world)
+    effects, advice = judge_trials(context, situation), advise_trials(context, situation)
+    return replace(decision, effects=effects, advice=advice, renewal=plan_renewal(context, world))
 
 
 def _ask_doctor(
@@ -218,7 +227,7 @@ def compose_plan(context: Context, world: World) -> tuple[Decision, Artefact]:
         return describe_platform(platform.kind, platform.recorded(), preview)
 
     platform, options = context.platform, context.options
-    decision = _plan_steps(context, Target(context), world)
+    decision = plan_steps(context, Target(context), world)
     desired, plan = decision.desired, decision.plan
     nodes = first_nodes(world, plan)
     with in_background(ask_platform) as asking:

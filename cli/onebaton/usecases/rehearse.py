@@ -10,7 +10,8 @@ from onebaton.definition.records import digest_overlay
 from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.health.machine_checks import find_sqlite_problems
 from onebaton.model.facts import Examination
-from onebaton.model.finding import refuse_if_any
+from onebaton.model.finding import Finding, refuse_if_any
+from onebaton.model.losses import offer_losses
 from onebaton.model.node import ClonePhase, SshTarget
 from onebaton.node.cutover.isolation import pack_isolation
 from onebaton.rollout.steps.step import Stopwatch, leader_of
@@ -72,6 +73,7 @@ def _migrate(context: Context, *, keep: bool) -> RehearsalView:
             isolate=partial(_isolate, context),
             revision=change.target.compare(world).for_rehearsal,
             try_workloads=partial(_try_workloads, context),
+            compare_files=partial(_compare_files, context),
         )
         return _save(context, rehearsal.run(accepted=context.accepted.tables, keep=keep))
 
@@ -87,6 +89,17 @@ def _try_workloads(context: Context, server: SshTarget, node: SshTarget) -> Work
         return None
     trials = context.try_workloads(server, node, context.config.database.name, ())
     return replace(trials, overlay=digest_overlay(context.definitions.wanted.overlay))
+
+
+def _compare_files(context: Context, leader: SshTarget, node: SshTarget) -> list[Finding]:
+    """A clone runs no hooks, and its VMs get no context."""
+    if context.config.clone is not None:
+        return []
+    context.reporter.progress(f"looking on {node.name} for the files that objects and hooks need")
+    return [
+        replace(one, remedy=f"{one.remedy} To do without it: {offer_losses([one.id])}")
+        for one in context.cloud.compare_files(make_step_context(context), leader, node)
+    ]
 
 
 def _require_container_storage(context: Context, retry: str) -> None:

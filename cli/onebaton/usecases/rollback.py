@@ -225,6 +225,7 @@ def _explain_discarding(context: Context, world: World, record: CutoverRecord) -
         raise
     except SqlError as error:
         obstacles = (refusals.unreadable(error.summary),)
+    obstacles = tuple(one for one in obstacles if one.blocks)
     if not refusals.is_general(obstacles) and not context.accepted.allows_stale_objects:
         refusals.refuse_obstacles(obstacles)
     return [f"the writes cannot be kept: {one.what} ({one.evidence})" for one in obstacles]

@@ -15,6 +15,10 @@ from onebaton.model.facts import Unknown
 from onebaton.model.finding import BlockedError, Finding, Verdict, refuse_if_any
 from onebaton.model.world import World
 from onebaton.rollback import refusals
+from onebaton.rollback.checked import PassedCheck, passed_checks
+from onebaton.rollback.exemptions import exempt
+from onebaton.rollback.keep_writes import proving
+from onebaton.rollback.model import Sides
 from onebaton.rollback.plan import choose_rollback, require_possible
 from onebaton.rollback.sides import (
     find_sides,
@@ -23,9 +27,12 @@ from onebaton.rollback.sides import (
     new_machines,
     old_machines,
 )
+from onebaton.templates import moment
 from onebaton.usecases import old_servers
+from onebaton.usecases.change import make_step_context
 from onebaton.usecases.forecast import read_rollback_durations
 from onebaton.usecases.host_run import observe_hosts
+from onebaton.usecases.locking import lock_zone
 from onebaton.usecases.observation import observe
 from onebaton.util.lists import name_some
 from onebaton.views import RollbackView
@@ -33,22 +40,28 @@ from onebaton.views import RollbackView
 #: How often ``status --watch`` searches the database.
 REFRESH_S = 60.0
 NAMED = 5
-_BEFORE = "the rollback checks that before its downtime", "If it fails there, no server is stopped."
-_AFTER = "this can be checked only once they run", "Run `onebaton verify` after the rollback."
 _unproved = partial(Finding, verdict=Verdict.UNKNOWN)
-#: What ``--check`` cannot prove, because it writes no database and starts nothing.
+#: What ``--check`` cannot prove, because it moves no disk and starts no server.
 _NEVER_PROVED = (
-    _unproved("space", "the copies of the database and of local files fit", *_BEFORE),
-    _unproved("round-trip", "the migrator reproduces the new database", *_BEFORE),
-    _unproved("fsck", "the old onedb fsck finds no new error", *_BEFORE),
-    _unproved("unreadable", "the old oned reads every changed object", *_BEFORE),
-    _unproved("services", "the old servers' services, monitoring and hooks work", *_AFTER),
+    _unproved(
+        "space",
+        "the leader's local disks and images can be copied back",
+        "Checked by the rollback, before its downtime",
+        "If it fails there, no server is stopped.",
+    ),
+    _unproved(
+        "services",
+        "the old servers' services, monitoring and hooks work",
+        "Checked after the old servers start",
+        "Run `onebaton verify` after the rollback.",
+    ),
 )
 
 
 def find_obstacles(
     context: Context, world: World, record: CutoverRecord, *, is_thorough: bool = False
 ) -> tuple[Finding, ...]:
+    """Search without a change. The obstacles of the objects that were named are warnings."""
     if not may_have_served(world, record):
         return ()
     if context.config.zone.federation is not None:
@@ -59,7 +72,8 @@ def find_obstacles(
     for host, facts in old_machines(world, record).items():
         if facts.database is not None and facts.database.last_applied > cut_index:
             return (refusals.has_diverged(host.name, facts.database.last_applied, cut_index),)
-    return tuple(context.reversal.find_obstacles(sides, is_thorough=is_thorough))
+    found = context.reversal.find_obstacles(sides, is_thorough=is_thorough)
+    return tuple(exempt(found, context.accepted.items))
 
 
 def require_complete_source(context: Context, world: World, record: CutoverRecord) -> None:
@@ -83,7 +97,13 @@ def require_complete_source(context: Context, world: World, record: CutoverRecor
 
 
 def check_rollback(context: Context) -> tuple[RollbackView, Status]:
+    """Make the rollback's checks and proofs. The lock protects the copies that these need."""
     context.platform.check()
+    with lock_zone(context, "rollback --check"):
+        return _check(context)
+
+
+def _check(context: Context) -> tuple[RollbackView, Status]:
     world = observe(context, for_rollback=True)
     record = require_possible(world)
     if record.rollback is not None or record.state is CutoverState.ROLLING_BACK:
@@ -91,7 +111,9 @@ def check_rollback(context: Context) -> tuple[RollbackView, Status]:
         raise RefusedError("a rollback is in progress", resolution=f"To resume it: {resume}")
     context.role.require_reversible(record, find_sides(world, record).old)
     require_complete_source(context, world, record)
-    obstacles = find_obstacles(context, world, record, is_thorough=True)
+    obstacles = find_obstacles(context, world, record)
+    if may_have_served(world, record) and not any(one.blocks for one in obstacles):
+        obstacles = _prove(context, find_sides(world, record))
     cloud = old_servers.check_cloud(context, world, record)
     if any(one.id == "missing-driver" for one in obstacles):
         # Such a driver's monitor fails too, and that failure's remedy would mislead.
@@ -108,9 +130,22 @@ def check_rollback(context: Context) -> tuple[RollbackView, Status]:
     )
     not_proved = (*_NEVER_PROVED, *unknown)
     view = RollbackView(world.zone.name, record.old_release, not rows, rows, warnings, not_proved)
+    checks = passed_checks(context.store)
     if rows:
+        checks.forget()
         return view, Status.REFUSED
+    checks.save(PassedCheck(record.id, context.clock.now()))
     return replace(view, duration_s=_estimate(context, world, record)), Status.OK
+
+
+def _prove(context: Context, sides: Sides) -> tuple[Finding, ...]:
+    try:
+        with proving(make_step_context(context), context.reversal, sides) as (conversion, notes):
+            for note in notes:
+                context.reporter.note(note)
+            return tuple(conversion.list_exempted())
+    except BlockedError as error:
+        return tuple(error.findings)
 
 
 def _estimate(context: Context, world: World, record: CutoverRecord) -> float | None:
@@ -130,7 +165,8 @@ def look_for_obstacles(context: Context, world: World) -> tuple[Finding, ...] | 
     if record is None or record.state is not CutoverState.SERVED or record.rollback is not None:
         return None
     try:
-        return find_obstacles(context, world, require_possible(world))
+        found = find_obstacles(context, world, require_possible(world))
+        return tuple(one for one in found if one.blocks)
     except BlockedError as error:
         return tuple(error.findings)
     except OnebatonError as error:
@@ -155,6 +191,14 @@ class RollbackNotes:
             case Unknown(reason):
                 return (f"it is unknown whether a rollback can keep the writes: {reason}",)
             case ():
-                return ("a rollback can keep the writes since the cut",)
+                return (
+                    f"a quick search finds no obstacle to a rollback; {self._tell_check(world)}",
+                )
         named = name_some([obstacle.what for obstacle in self._found], NAMED)
         return (f"a rollback cannot keep the writes: {named}. See `onebaton rollback --check`",)
+
+    def _tell_check(self, world: World) -> str:
+        passed, record = passed_checks(self.context.store).load(), world.last_cutover
+        if passed is None or record is None or passed.cutover != record.id:
+            return "for the full check, run `onebaton rollback --check`"
+        return f"the full check last passed at {moment(passed.at)} UTC"

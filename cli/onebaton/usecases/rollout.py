@@ -11,6 +11,7 @@ from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.planner import PlanView, plan_roll
 from onebaton.renewal.step import STEP_ID as RENEWAL
+from onebaton.report import kept
 from onebaton.report.cut import CutReport
 from onebaton.review import plan_file
 from onebaton.review.artefact import RollbackArtefact
@@ -33,6 +34,7 @@ from onebaton.usecases.host_run import HostRun
 from onebaton.usecases.initial_checks import InitialChecks
 from onebaton.usecases.losses import suggesting_settings
 from onebaton.usecases.observation import observe
+from onebaton.usecases.old_servers import read_inherited
 from onebaton.usecases.operation_steps import DeliverResults, RecoverOperations
 from onebaton.usecases.plan import Decision, add_hosts, decide
 from onebaton.usecases.renewal import plan_renewal
@@ -167,6 +169,7 @@ class Rollout:
         self._record = goal_of(decision.desired, context.clock.now(), decision.world, self._earlier)
         self._record = replace(self._record, lacking=self._list_lacking(), steps=self._numbers.ids)
         self._notes: list[str] = [*decision.effects, *decision.differences.follow_ups]
+        self._include_earlier_runs()
         self._trials = LastTrials(context, decision.desired, change.resume_command)
         self._driver_notes: tuple[str, ...] = ()
         self._hosts = HostRun(change)
@@ -179,6 +182,15 @@ class Rollout:
             change.resume_command,
             context.run_hook,
         )
+
+    def _include_earlier_runs(self) -> None:
+        """The report of a resumed run has the downtime of the whole rollout."""
+        if self._earlier is None or self._earlier.build != self._build:
+            return
+        views = kept.load_rollouts(self._context.store, self._earlier.began_at)
+        self._change.earlier = [view for view in views if view.run != self._change.run]
+        if any(view.ending == "unfinished" for view in self._change.earlier):
+            self._notes.append("an earlier run was killed, so its downtime was not measured")
 
     def _list_lacking(self) -> tuple[str, ...] | None:
         """List what the first plan of this rollout has shown as missing on the new nodes."""
@@ -210,7 +222,8 @@ class Rollout:
         self._guard.take(self._change.run)
         keep_plan_file(self._context)
         if (cutover := served_cutover(self._decision.world)) and not self._is_cut_over:
-            self._context.notes.cutover.save(replace(cutover, is_rolled=True))
+            inherited = read_inherited(self._context, self._decision.world, cutover)
+            self._context.notes.cutover.save(replace(cutover, is_rolled=True, inherited=inherited))
         self._context.notes.rollout.save(self._record)
         with self._context.open_webhook() as self._hooks.webhook:
             self._hooks.notify("begun", f"begun: {self._title}", ())
@@ -301,7 +314,7 @@ class Rollout:
         with self._context.open_probe(start=False):
             pass  # removes the document that the probe of a killed run may have left
         self._forget()
-        notes = (*self._cut.notes(), *self._decision.warnings)
+        notes = (*self._cut.notes(), *replace(self._decision, advice=()).warnings)
         if self._decision.renewal.steps:
             self._title = f"zone {self._context.config.zone.name}: the secrets are renewed"
         return self._change.report(self._title, nothing=notes)

@@ -56,14 +56,20 @@ def needs_trials(context: Context, situation: Situation) -> bool:
     return trials is None or bool(list_refusals(trials, context.accepted.items))
 
 
+def advise_trials(context: Context, situation: Situation) -> tuple[str, ...]:
+    if not can_affect_workloads(context, situation) or find_trials(context, situation.desired):
+        return ()
+    later = "; the rollout finds out before the cut" if situation.needs_cut_over else ""
+    return (f"{_UNTRIED}: run `{context.options.command_line('rehearse')}`{later}",)
+
+
 def judge_trials(context: Context, situation: Situation) -> tuple[str, ...]:
     """Returns the effects that a plan shows; raises an error for those that refuse it."""
     if not can_affect_workloads(context, situation):
         return ()
-    rehearse = context.options.command_line("rehearse")
     if (trials := find_trials(context, situation.desired)) is None:
-        later = "; the rollout finds out before the cut" if situation.needs_cut_over else ""
-        return (f"{_UNTRIED}: run `{rehearse}`{later}",)
+        return ()
+    rehearse = context.options.command_line("rehearse")
     accepted = context.accepted.items
     refusals = list_refusals(trials, accepted)
     refuse_if_any(situation.desired.zone, refusals, retry_command=rehearse)

@@ -124,7 +124,8 @@ def context_class(
         def inspector(self) -> SimpleNamespace:
             return SimpleNamespace(
                 take_inventory=lambda _hosts: Inventory((*added,), {}),
-                find_edits=lambda _new, _old, _since: edits,
+                find_edits=lambda *_: edits,
+                read_inherited=lambda *_: "",
                 find_references=lambda _hosts: (),
                 read_edited=lambda _host: Edited({}, {}, {}),
                 observe_definition=lambda _host: Definition(list_settings(self.config), {}),

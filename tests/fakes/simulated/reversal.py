@@ -3,7 +3,7 @@
 A row of ``vm_pool`` whose value is :data:`UNSUPPORTED` is one that the old release cannot run.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 from copy import deepcopy
 from dataclasses import dataclass, field
@@ -17,6 +17,7 @@ from onebaton.errors import StepFailedError
 from onebaton.model.cutover import CutoverRecord, CutoverState
 from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
+from onebaton.rollback.exemptions import exempt, name_item, offer
 from onebaton.rollback.model import Difference, Sides
 from onebaton.rollback.refusals import refuse_obstacles
 
@@ -33,7 +34,8 @@ def _list_changes(old: FakeDatabase, new: FakeDatabase) -> list[tuple[str, str, 
 
 def _find_obstacles(new: FakeDatabase) -> list[Finding]:
     vms = (key for key, value in new.tables.get("vm_pool", {}).items() if value == UNSUPPORTED)
-    return [Finding("vtpm", f"VM {key} has a vTPM", "it is new", "Terminate it.") for key in vms]
+    found = {key: Finding("vtpm", f"VM {key} has a vTPM", "it is new", "End it.") for key in vms}
+    return [offer(one, name_item("vm_pool", key)) for key, one in found.items()]
 
 
 def _drop_unapplied(database: FakeDatabase) -> None:
@@ -51,6 +53,7 @@ class FakeReversal:
     """Each change may be the tool's last.
 
     :ivar general: obstacles besides those in rows.
+    :ivar disproved: obstacles that only the proofs find.
     :ivar wrong: what fsck finds in the databases of both generations.
     :ivar failing: changes that fail, such as ``activate z-a2``.
     :ivar dumps: by machine and path.
@@ -59,6 +62,7 @@ class FakeReversal:
     def __init__(self, cluster: "SimulatedCluster") -> None:
         self.cluster = cluster
         self.general: list[Finding] = []
+        self.disproved: list[Finding] = []
         self.wrong: list[str] = []
         self.failing: set[str] = set()
         self.without_nftables: set[str] = set()
@@ -85,11 +89,11 @@ class FakeReversal:
         return [*self.general, *_find_obstacles(self.machine(sides.new[0]).database)]
 
     @contextmanager
-    def convert(self, sides: Sides) -> Iterator["FakeConversion"]:
+    def convert(self, sides: Sides, named: Collection[str] = ()) -> Iterator["FakeConversion"]:
         for host in sides.old:
             cutover, _ = self.originals.pop(host.name, ("", None))
             insist(cutover != sides.record.id, f"the original database of {host.name} is dropped")
-        yield FakeConversion(self, sides, deepcopy(self.machine(sides.old[0]).database))
+        yield FakeConversion(self, sides, deepcopy(self.machine(sides.old[0]).database), named)
 
     def can_hold(self, old: SshTarget) -> bool:
         return old.name not in self.without_nftables
@@ -129,13 +133,19 @@ class FakeConversion:
     port: FakeReversal
     sides: Sides
     copy: FakeDatabase
+    named: Collection[str]
+    exempted: Sequence[Finding] = ()
     activated: list[SshTarget] = field(default_factory=list)
 
     def prepare(self) -> Sequence[str]:
         _drop_unapplied(self.copy)
         self.follow(self.sides.new[0])
         with self.port.change("prove", 3.0):
+            refuse_obstacles(self.port.disproved)
             return ("proved",)
+
+    def list_exempted(self) -> Sequence[Finding]:
+        return self.exempted
 
     def list_inherited_errors(self) -> Sequence[str]:
         return self.port.wrong
@@ -144,7 +154,8 @@ class FakeConversion:
         is_last = self.port.cluster.cutover_note.load().state is CutoverState.ROLLING_BACK
         with self.port.change("convert the last rows" if is_last else "convert", 0.4):
             new = self.port.machine(source)
-            refuse_obstacles(_find_obstacles(new.database))
+            self.exempted = exempt(_find_obstacles(new.database), self.named)
+            refuse_obstacles(self.exempted)
             for change in _list_changes(self.copy, new.database):
                 _write(self.copy, *change)
                 for host in self.activated:

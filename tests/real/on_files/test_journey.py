@@ -103,7 +103,7 @@ def test_only_a_hook_that_the_old_servers_lack_is_an_obstacle(
     assert checked.status == REFUSED, checked
     found = json.loads(checked.out)
     assert [one["id"] for one in found["obstacles"]] == ["hook:late"]
-    assert "fsck" in [one["id"] for one in found["not_proved"]]
+    assert "fsck" not in [one["id"] for one in found["not_proved"]]
     assert "edited-file" in [one["id"] for one in found["warnings"]]
 
 

@@ -7,7 +7,7 @@ from tests.fakes.cluster_config import cluster_config
 from onebaton.adoption.debian import is_machine_state
 from onebaton.adoption.interpreters import fit_to_system
 from onebaton.adoption.inventory import Inventory, compare, find_items, review
-from onebaton.adoption.needs import parse_needs
+from onebaton.adoption.needs import keep_needed, parse_needs
 from onebaton.adoption.scan import parse
 from onebaton.config.distributions import named_by_base
 from onebaton.config.inventory import InventoryConfig
@@ -50,8 +50,8 @@ class Machine:
     def inventory(self) -> Inventory:
         output = "".join("\t".join(record) + "\0" for record in self.records)
         scan = parse(f"{output}end\0", "192.0.2.5")
-        needs = parse_needs("fe1", scan.rows("need"), scan)
-        return Inventory(compare({"fe1": find_items(scan)}), {}, (*needs,))
+        needs = (*parse_needs("fe1", scan.rows("need"), scan),)
+        return Inventory(compare({"fe1": keep_needed(find_items(scan), needs)}), {}, needs)
 
     @property
     def fates(self) -> dict[str, str]:

@@ -91,3 +91,13 @@ def test_the_module_of_a_hook_is_named_before_the_bake(tmp_path, system, package
     if decision:
         left = without_fate(machine.inventory, with_fates(baked=(decision,)))
         assert not any(hook in item.what for item in left)
+
+
+def test_a_file_that_an_object_needs_is_not_dropped_by_a_pattern():
+    machine, path = Machine(), "/etc/motd.guest"
+    for name in (path, "/etc/motd.other"):
+        machine.file(name)
+    machine.add("need", "objects", "template 3", "path", path, path, "f", "10", "")
+    assert (machine.fates[path], machine.fates["/etc/motd.other"]) == ("carried", "dropped")
+    (left,) = without_fate(machine.inventory, with_fates(dropped=("/etc/motd*",)))
+    assert (left.id, left.what) == (f"reference:{path}", "needed by template 3")

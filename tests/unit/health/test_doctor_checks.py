@@ -63,6 +63,7 @@ class Patient(SeenZone):
     stranded: tuple[str, ...] | Unknown = ()
     files: tuple[Finding, ...] | Unknown = ()
     rollback_obstacles: tuple[Finding, ...] | None = None
+    plan_refusals: tuple[Finding, ...] = ()
     certificate_days: float = 30.0
     faults: tuple[Impact, ...] = ()
 
@@ -105,6 +106,7 @@ class Patient(SeenZone):
             HOOK,
             self.baked,
             self.under_way,
+            plan_refusals=self.plan_refusals,
             host_findings=self.host_findings,
         )
 
@@ -290,6 +292,10 @@ def a_replacement(p: Patient) -> None:
     p.under_way = PendingChanges(replacement=Replacement("z-a2", "10.0.0.12", "i", "sha256:6.10.0"))
 
 
+def unbaked_change(patient: Patient) -> None:
+    patient.plan_refusals = (Finding("bake-needed", "it differs from the repository", "", "Bake."),)
+
+
 def hopeless_seed(p: Patient) -> None:
     spec = p.lab.desired.specs("b")[0]
     p.lab.machines[spec.address] = Machine(
@@ -446,6 +452,7 @@ CASES = [
     ("size", too_few_servers, W, "the zone has 3 of 5 servers"),
     ("under-way", a_run, B, "`onebaton bake` since noon"),
     ("under-way", a_replacement, B, "z-a2", "replacement-unfinished"),
+    ("plan", unbaked_change, B, "differs from the repository"),
     ("seeds", hopeless_seed, B, "z-b1", "seed-outdated"),
     ("transients", busy, W, "VM 0 (vm0) PROLOG"),
     ("transients", busy, W, "and 2 more"),

@@ -13,7 +13,7 @@ from onebaton.node.config.overlay import directory
 from onebaton.node.config.overlay.blocks import Blocks
 from onebaton.node.config.overlay.fetch import ServerFiles, fetch_edits
 from onebaton.node.config.overlay.merge import Merge
-from onebaton.node.config.overlay.model import Entry, syntax_of
+from onebaton.node.config.overlay.model import Applied, Entry, syntax_of
 from onebaton.node.config.overlay.secret_scanner import SecretScanner
 
 ONED, FLOW, SCHED = "etc/one/oned.conf", "etc/one/oneflow-server.conf", "etc/one/sched.conf"
@@ -278,6 +278,13 @@ def test_a_renamed_setting_gets_a_warning_unless_the_servers_have_it(is_in_effec
     image = as_files({name: ":server:\n  :bind: 127.0.0.1\n"})
     warnings = directory.list_unknown_settings({name: Entry(setting)}, image, server.edited)
     assert len([*warnings]) == (0 if is_in_effect else 1)
+
+
+def test_a_setting_that_the_repository_has_applied_gets_no_warning_again():
+    name = "etc/one/onegate-server.conf"
+    overlay, image = {name: Entry(":host: 0.0.0.0\n")}, as_files({name: ":bind: 127.0.0.1\n"})
+    edited = Edited({}, {}, {}, applied=Applied(overlay).as_file().text)
+    assert not [*directory.list_unknown_settings(overlay, image, edited)]
 
 
 def test_a_misspelt_setting_gets_a_warning(tmp_path):

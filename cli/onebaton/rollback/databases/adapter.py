@@ -1,6 +1,6 @@
 """The port ``Reversal``, over ssh."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from functools import partial
@@ -70,12 +70,12 @@ class SshReversal(Reversal):
         return obstacles, [obstacles.describe(one.file, one) for one in used]
 
     @contextmanager
-    def convert(self, sides: Sides) -> Iterator[Conversion]:
+    def convert(self, sides: Sides, named: Collection[str] = ()) -> Iterator[Conversion]:
         obstacles, found = self._inspect_machines(sides)
         refuse_obstacles(found)
         with ExitStack() as closing:
             closing.callback(on_each, sides.old, partial(self._put_back, cutover=""))
-            yield SshConversion(self.machines, sides, obstacles, closing)
+            yield SshConversion(self.machines, sides, obstacles, closing, named)
 
     def can_hold(self, old: SshTarget) -> bool:
         script = "if nft list tables &>/dev/null; then echo yes; fi"

@@ -1,12 +1,13 @@
 """The port ``Conversion``: copies of the old database that get the writes since the cut."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from functools import cache, cached_property, partial
 
 from onebaton import shell
 from onebaton.concurrency.parallel import in_background, on_all
 from onebaton.model.cutover import ONEDB_TIMEOUT_S, SETTINGS
+from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
 from onebaton.node.access.archives import read_archive
 from onebaton.node.database.mariadb import identifiers, sql
@@ -14,9 +15,10 @@ from onebaton.node.database.tables import Table
 from onebaton.rollback.databases.converter import Converter
 from onebaton.rollback.databases.machines import Machines
 from onebaton.rollback.databases.old_databases import OldDatabases
-from onebaton.rollback.databases.proof import Proof, call_that_reads, find_owner
+from onebaton.rollback.databases.proof import ChangedObject, Proof, call_that_reads, find_owner
 from onebaton.rollback.databases.reading import Follower
 from onebaton.rollback.downgrade.obstacles import Obstacles
+from onebaton.rollback.exemptions import exempt, name_item
 from onebaton.rollback.model import Sides
 from onebaton.rollback.refusals import refuse_obstacles
 from onebaton.rollback.rows import Row
@@ -27,12 +29,20 @@ from onebaton.views import DetailNote
 
 class SshConversion:
     def __init__(
-        self, machines: Machines, sides: Sides, obstacles: Obstacles, closing: ExitStack
+        self,
+        machines: Machines,
+        sides: Sides,
+        obstacles: Obstacles,
+        closing: ExitStack,
+        named: Collection[str],
     ) -> None:
+        """``named`` are the objects whose obstacles the operator has accepted."""
+        self._named = named
+        self._exempted: dict[str, Finding] = {}
         self._machines, self._sides, self._closing = machines, sides, closing
         self._obstacles, self._follower = obstacles, Follower(machines.nodes, closing)
-        #: For each written row that the API can read, that call and the object's name.
-        self._written: dict[tuple[str, str], tuple[str, str]] = {}
+        #: For each written row that the API can read, that call and its object.
+        self._written: dict[tuple[str, str], tuple[str, ChangedObject]] = {}
         #: Written since the activation.
         self._tables: set[str] = set()
         self._copied: tuple[str, bytes] | None = None
@@ -64,7 +74,10 @@ class SshConversion:
         for key, row in rows.items():
             self._tables.add(table.name)
             if row is not None and (call := call_that_reads(row)):
-                self._written[table.name, key] = call, str(row)
+                self._written[table.name, key] = (
+                    call,
+                    ChangedObject(str(row), name_item(row.table, row.id)),
+                )
             else:
                 self._written.pop((table.name, key), None)
 
@@ -76,30 +89,41 @@ class SshConversion:
         emptied = [*self._empty_void_tables()]
         with ExitStack() as snapshot:
             new, scope = snapshot.enter_context(self._follower.next_round(source, ONEDB_TIMEOUT_S))
-            refuse_obstacles(self._converter.convert(new, scope))
+            self._refuse(self._converter.convert(new, scope))
             calls = dict(self._list_calls())
             round_trip = snapshot.enter_context(in_background(partial(proof.migrate_again, new)))
             unreadable = snapshot.enter_context(in_background(partial(proof.read_objects, calls)))
 
             def catch_up() -> None:
                 """The copies must not change while the other proofs read them."""
-                refuse_obstacles(round_trip.result()[0])
+                self._refuse(round_trip.result()[0])
                 snapshot.close()
                 self.follow(source, timeout_s=ONEDB_TIMEOUT_S)
 
-            errors, self._inherited = proof.run_fsck(catch_up)
+            fsck = proof.run_fsck(catch_up)
             differing, declared = round_trip.result()
-        refuse_obstacles(differing or errors or unreadable.result())
+        self._inherited = fsck.inherited
+        self._refuse(differing)
+        self._refuse([*fsck.obstacles, *unreadable.result()])
         proved = DetailNote(
             "proved before the downtime: the migrator reproduces the new database, the old fsck "
             f"finds nothing new, and the old oned reads {plural(len(calls), 'changed object')}"
         )
-        return (proved, *emptied, *declared)
+        return (proved, *emptied, *declared, *fsck.notes)
+
+    def _refuse(self, obstacles: Sequence[Finding]) -> None:
+        found = exempt(obstacles, self._named)
+        refuse_obstacles(found)
+        for one in found:
+            self._exempted.setdefault(one.loss, one)
+
+    def list_exempted(self) -> Sequence[Finding]:
+        return [*self._exempted.values()]
 
     def list_inherited_errors(self) -> Sequence[str]:
         return self._inherited
 
-    def _list_calls(self) -> Iterator[tuple[str, str]]:
+    def _list_calls(self) -> Iterator[tuple[str, ChangedObject]]:
         """A snapshot may fall between the deletion of an object and that of its parts."""
 
         @cache
@@ -107,9 +131,9 @@ class SshConversion:
             query = f"SELECT oid FROM {identifiers([pool])}"  # noqa: S608 - quoted
             return {oid for (oid,) in self._copies.reader.query(query)}
 
-        for (table, _), (call, name) in self._written.items():
+        for (table, _), (call, changed) in self._written.items():
             if (owner := find_owner(table, call)) is None or owner[1] in list_ids(owner[0]):
-                yield call, name
+                yield call, changed
 
     def _empty_void_tables(self) -> Iterator[str]:
         copies = self._copies
@@ -121,7 +145,7 @@ class SshConversion:
 
     def follow(self, source: SshTarget, *, timeout_s: float) -> None:
         with self._copies.limit(timeout_s), self._follower.next_round(source, timeout_s) as found:
-            refuse_obstacles(self._converter.convert(*found))
+            self._refuse(self._converter.convert(*found))
 
     def activate(self) -> None:
         machines, sides = self._machines, self._sides

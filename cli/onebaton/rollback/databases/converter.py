@@ -1,15 +1,18 @@
 """Turns the rows that differ between the generations into rows for the old one."""
 
+import time
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from onebaton.model.finding import Finding
 from onebaton.node.database.tables import Table
+from onebaton.rollback import protections
 from onebaton.rollback.databases.old_databases import OldDatabases
 from onebaton.rollback.databases.reading import Snapshot, find_differing, narrow, read_pairs
 from onebaton.rollback.databases.written import Scope, key_of, widen
 from onebaton.rollback.downgrade.chain import Annotations
 from onebaton.rollback.downgrade.obstacles import Obstacles
+from onebaton.rollback.exemptions import LOCKED_TABLES, UNCONVERTIBLE, name_item, offer
 from onebaton.rollback.rows import Pair, Row, list_differences
 
 Write = Callable[[Table, Mapping[str, Row | None]], None]
@@ -26,7 +29,7 @@ class Converter:
     _annotations: Annotations = field(default_factory=dict)
 
     def convert(self, new: Snapshot, scope: Scope) -> list[Finding]:
-        """Returns the obstacles in this scope. With any, the result is incomplete."""
+        """Returns the obstacles in this scope. A row that cannot be converted is left as it is."""
         found = [*self._find_unknown_parts(new)]
         annotated = self._update_annotations(new)
         for name in sorted({*scope, *annotated} & new.tables.keys()):
@@ -60,12 +63,15 @@ class Converter:
             changed = {}
             for pair in pairs:
                 try:
-                    if pair.new is not None:
-                        yield from self.obstacles.find(pair.new, new, pair.old)
+                    found = [*self.obstacles.find(pair.new, new, pair.old)] if pair.new else []
                     row = self.obstacles.chain.convert(pair, new, self._annotations)
                 except ValueError as error:
                     yield _unconvertible(pair, error)
                     continue
+                yield from found
+                # Such a row is used only if the operator has named its object.
+                if found and row is not None and row.table in LOCKED_TABLES:
+                    protections.lock(row, protections.USE, time.time())
                 # The migrator has reformatted many rows that no user has changed.
                 if list_differences(pair.old, row):
                     changed[pair.key] = row
@@ -92,4 +98,5 @@ def _unknown(part: str, evidence: str) -> Finding:
 def _unconvertible(pair: Pair, error: ValueError) -> Finding:
     subject, remedy = str(pair.row), "Correct it (`onedb update-body`), or delete it."
     what = f"{subject} cannot be converted"
-    return Finding("unconvertible", what, str(error), remedy, subjects=(subject,))
+    obstacle = Finding(UNCONVERTIBLE, what, str(error), remedy, subjects=(subject,))
+    return offer(obstacle, name_item(pair.row.table, pair.row.id))

@@ -7,6 +7,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
+from typing import NamedTuple
 from xmlrpc.client import dumps
 
 from onebaton import shell
@@ -18,9 +19,12 @@ from onebaton.node.cutover import onedb_output
 from onebaton.node.cutover.new_nodes import SHOWN_LINES, read_onedb
 from onebaton.node.cutover.trial_copy import POOLS, Migrations
 from onebaton.node.raft.row_sync import MariaDbReader, in_chunks
+from onebaton.rollback.databases import fsck_findings
+from onebaton.rollback.databases.fsck_findings import WHOLE_CHECK, FsckResult
 from onebaton.rollback.databases.machines import Machines
 from onebaton.rollback.databases.reading import Snapshot, find_differing, read_pairs
 from onebaton.rollback.downgrade.chain import Chain
+from onebaton.rollback.exemptions import name_item, offer
 from onebaton.rollback.model import Sides
 from onebaton.rollback.rows import Pair, Row
 from onebaton.util.lists import name_some
@@ -41,7 +45,14 @@ _INFO = {
 #: In a finding: the values of a counter, which change while users work, and the empty list of
 #: clusters by which later releases name the global quota.
 _INCIDENTAL = re.compile(r" has -?[\d.]+ is -?[\d.]+$| \(clusters:? \)")
-_REPORT = "Delete the object, or roll back with --discard-writes. Please report this as a bug."
+_REPORT = "Please report this as a bug."
+
+
+class ChangedObject(NamedTuple):
+    """Its name for the operator, and its value of ``--accept-loss``."""
+
+    name: str
+    item: str
 
 
 def call_that_reads(row: Row) -> str | None:
@@ -78,9 +89,8 @@ class Proof:
                 if unexplained:
                     what = f"{row} differs after it was converted and migrated again"
                     evidence = name_some(unexplained, NAMED)
-                    found.append(
-                        Finding("round-trip", what, evidence, _REPORT, subjects=(str(row),))
-                    )
+                    obstacle = Finding("round-trip", what, evidence, _REPORT, subjects=(str(row),))
+                    found.append(offer(obstacle, name_item(row.table, row.id)))
         return found, [f"{effect}: {name_some([*rows], NAMED)}" for effect, rows in effects.items()]
 
     @contextmanager
@@ -108,14 +118,14 @@ class Proof:
             for pairs in read_pairs(migrated, new.reader, new.tables[name], keys):
                 yield from (pair for pair in pairs if not self.chain.drops(pair.row))
 
-    def run_fsck(self, catch_up: Callable[[], None]) -> tuple[list[Finding], list[str]]:
+    def run_fsck(self, catch_up: Callable[[], None]) -> FsckResult:
         """Run the old ``fsck`` on the converted database.
 
-        :returns: what it finds each time, and neither generation's own database has; and what it
-            finds that the new database has too.
+        A finding counts only if it recurs in each round, and neither generation's own database
+        has it.
         """
         machines, (old, new) = self.machines, (self.sides.old[0], self.sides.new[0])
-        left: dict[str, str] | None = None
+        left: dict[str, str] = {}
         inherited: list[str] = []
         for own in (new, old, *[new] * (FSCK_ROUNDS - 2)):
             machines.reporter.progress(f"running the old onedb fsck on {old.name}")
@@ -124,27 +134,27 @@ class Proof:
                 machines.nodes.run(old, script, "onedb fsck", timeout_s=ONEDB_TIMEOUT_S)
             )
             if onedb_output.count_errors(run) is None:
-                evidence = " ".join(run.lines[:SHOWN_LINES])
-                what = "the old onedb fsck does not finish"
-                return [Finding("fsck", what, evidence, _REPORT)], []
-            left = {key: line for key, line in _by_subject(run).items() if not left or key in left}
+                what, evidence = "the old onedb fsck does not finish", run.lines[:SHOWN_LINES]
+                obstacle = Finding("fsck", what, " ".join(evidence), _REPORT)
+                return FsckResult([offer(obstacle, WHOLE_CHECK)])
+            found = _by_subject(run)
+            usual = [found.pop(key) for key in [*found] if fsck_findings.is_usual(key)]
+            left = {key: line for key, line in found.items() if not left or key in left}
             known = self._run_own_fsck(own) if left else {}
             if own == new:
                 inherited += (line for key, line in left.items() if key in known)
             if not (left := {key: line for key, line in left.items() if key not in known}):
-                return [], inherited
+                break
             catch_up()
-        remedy = "Run `onebaton fsck --repair`. If it stays, correct or delete the object."
-        what = "the old onedb fsck finds an error that only the converted database has"
-        return [Finding("fsck", what, line, remedy) for line in (left or {}).values()], inherited
+        return fsck_findings.judge(usual, inherited, [*left.values()])
 
     def _run_own_fsck(self, host: SshTarget) -> dict[str, str]:
         self.machines.reporter.progress(f"running onedb fsck on the own database of {host.name}")
         migrations = Migrations(self.machines.nodes)
         return _by_subject(migrations.fsck_production(host, timeout_s=ONEDB_TIMEOUT_S))
 
-    def read_objects(self, calls: Mapping[str, str]) -> Sequence[Finding]:
-        """Let the old ``oned`` read objects; ``calls`` has the name of each by its call."""
+    def read_objects(self, calls: Mapping[str, ChangedObject]) -> Sequence[Finding]:
+        """Let the old ``oned`` read the object of each call."""
         machines, nodes, old = self.machines, self.machines.nodes, self.sides.old[-1]
         what = f"reading {plural(len(calls), 'changed object')} with the old oned"
         machines.reporter.progress(f"{what} on {old.name}")
@@ -158,13 +168,16 @@ class Proof:
         answered = zip(chunks, lines, strict=True)
         digits = {call: d for chunk, line in answered for call, d in zip(chunk, line, strict=False)}
         return [
-            Finding(
-                *("unreadable", f"the old oned cannot read {name}", f"one.{call} fails", _REPORT),
-                subjects=(name,),
-            )
-            for call, name in calls.items()
+            _describe_unreadable(call, one)
+            for call, one in calls.items()
             if digits.get(call) != "1"
         ]
+
+
+def _describe_unreadable(call: str, changed: ChangedObject) -> Finding:
+    what, evidence = f"the old oned cannot read {changed.name}", f"one.{call} fails"
+    obstacle = Finding("unreadable", what, evidence, _REPORT, subjects=(changed.name,))
+    return offer(obstacle, changed.item)
 
 
 def _encode_calls(session: str, calls: Sequence[str]) -> str:

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from onebaton.model.finding import Finding
 from onebaton.rollback.downgrade.chain import Chain
 from onebaton.rollback.downgrade.step import Feature, NewDatabase, Setting
+from onebaton.rollback.exemptions import name_item, offer
 from onebaton.rollback.rows import Row, select
 from onebaton.util.lists import grouped
 from onebaton.zone.api import DONE
@@ -43,6 +44,10 @@ class Obstacles:
 
     def find(self, row: Row, database: NewDatabase, old: Row | None = None) -> Iterator[Finding]:
         """``old`` is the same row in the old database. Raises ValueError if a row is damaged."""
+        item = name_item(row.table, row.id)
+        return (offer(one, item) for one in self._find(row, database, old))
+
+    def _find(self, row: Row, database: NewDatabase, old: Row | None) -> Iterator[Finding]:
         if row.table == "vm_pool" and row.text("state") == str(DONE):
             return
         for feature in self.chain.features:

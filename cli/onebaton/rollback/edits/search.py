@@ -1,6 +1,7 @@
 """Finds the operator's edits on the new nodes that the old servers lack. Contents are not shown."""
 
 from collections.abc import Collection, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 
@@ -12,7 +13,7 @@ from onebaton.model.node import SshTarget
 from onebaton.node.access.answers import parse_or_raise
 from onebaton.node.access.archives import TIMEOUT_S
 from onebaton.node.config.carried import read_paths
-from onebaton.node.config.configuration import BASIS, Files, read_edited, read_files
+from onebaton.node.config.configuration import BASIS, File, Files, read_edited, read_files
 from onebaton.node.config.edits import NodeEdits
 from onebaton.node.config.inherited import RECORD
 from onebaton.rollback.edits.compare import HOSTS, Edit, is_lacking, list_edits
@@ -25,12 +26,24 @@ _CONFIGURATION = ("etc/one/", "var/lib/one/remotes/")
 class EditSearch:
     nodes: NodeEdits
 
+    def read_inherited(self, new: Sequence[SshTarget], since: float) -> str:
+        """Read the record of what the nodes inherited before the cut; empty if none has it.
+
+        A node that was created since then has inherited the edits too.
+        """
+        for host in new:
+            with suppress(OnebatonError):
+                if RECORD not in self._list_touched(host, since):
+                    return self._read(host, [RECORD]).get(RECORD, File(b"")).text
+        return ""
+
     def find(
-        self, new: Sequence[SshTarget], old: Sequence[SshTarget], since: float
+        self, new: Sequence[SshTarget], old: Sequence[SshTarget], since: float, inherited: str
     ) -> Iterator[Finding]:
         """A warning for each file, and an unknown finding for each machine that cannot be read."""
+        read_edits = partial(self._read_edits, since=since, record=inherited)
         edits: list[tuple[str, Edit]] = []
-        for host, found in on_each(new, partial(self._read_edits, since=since)).items():
+        for host, found in on_each(new, read_edits).items():
             if isinstance(found, OnebatonError):
                 yield _unread(host, found)
             else:
@@ -55,12 +68,10 @@ class EditSearch:
                 (path,),
             )
 
-    def _read_edits(self, host: SshTarget, since: float) -> list[Edit]:
+    def _read_edits(self, host: SshTarget, since: float, record: str) -> list[Edit]:
         touched, archive = self._list_touched(host, since), self.nodes.read_changes(host)
         others = {name for name in touched - {RECORD} if not name.startswith(_CONFIGURATION)}
-        files = self._read(host, {RECORD, *BASIS.values(), *others})
-        # A node that was replaced since the cut has inherited the edits too.
-        record = files[RECORD].text if RECORD in files.keys() - touched else ""
+        files = self._read(host, {*BASIS.values(), *others})
         bases = {name: files[name] for name in BASIS.values() if name in files}
         own = parse_or_raise(host.name, lambda: [*list_edits(read_edited(archive), record, bases)])
         return own + [Edit(name, None, files[name]) for name in others & files.keys()]

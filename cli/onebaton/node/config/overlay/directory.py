@@ -12,6 +12,7 @@ from onebaton.node.config.configuration import Edited, File, Files
 from onebaton.node.config.overlay.model import (
     ROOTS,
     SERVICES,
+    Applied,
     Entry,
     Overlay,
     read_changes,
@@ -51,13 +52,16 @@ def list_unknown_settings(overlay: Overlay, image: Files, edited: Edited | None)
     """OpenNebula ignores a misspelt name. Its files mention nearly all, at least in comments.
 
     :param edited: the leader's files. A setting that works there is migrated, or refused as lost.
+        One that the repository has given the leader is not new, and was checked then.
     """
+    applied = Applied.of(edited).overlay if edited else {}
     present, originals = (edited.present, edited.originals) if edited else ({}, {})
     for name in sorted(overlay.keys() & image.keys()):
         syntax = syntax_of(name, is_shipped=True)
         words, former_words = _list_words(image[name]), _list_words(originals.get(name))
         in_effect = read_values(syntax, present.get(name))
-        for key in read_changes(syntax, overlay[name], {}):
+        known = read_changes(syntax, applied.get(name), {})
+        for key in (key for key in read_changes(syntax, overlay[name], {}) if key not in known):
             own = {*re.findall(r"\w+", f"{key.name} {key.attribute}".lower())}
             is_migrated = own <= former_words and key in in_effect
             if not (own <= words or is_migrated):
