@@ -53,17 +53,25 @@ class Renames:
                 client.join()
 
     def _write(self, rows: Iterator[int], stop: threading.Event) -> None:
-        lab = self._lab
         while not stop.wait(PERIOD_S):
             with self._guard:
                 row, name = next(rows, None), next(self._names)
             if row is None:
                 return
-            self.acknowledged.pop(row, None)
-            with contextlib.suppress(*FAILURES):
-                lab.call(lab.vip, "one.secgroup.rename", row, name, timeout_s=TIMEOUT_S)
-                self.acknowledged[row] = name
-                self.times.append(time.monotonic())
+            self._rename(self._lab.vip, row, name)
+
+    def write_to(self, address: str) -> None:
+        """One more write, of a client that does not use the virtual IP."""
+        with self._guard:
+            row, name = next(self._turn), next(self._names)
+        self._rename(address, row, name)
+
+    def _rename(self, address: str, row: int, name: str) -> None:
+        self.acknowledged.pop(row, None)
+        with contextlib.suppress(*FAILURES):
+            self._lab.call(address, "one.secgroup.rename", row, name, timeout_s=TIMEOUT_S)
+            self.acknowledged[row] = name
+            self.times.append(time.monotonic())
 
     def find_lost(self, address: str) -> dict[int, str]:
         """The acknowledged writes that a server's database does not have."""

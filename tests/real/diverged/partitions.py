@@ -3,10 +3,11 @@
 import contextlib
 import time
 from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
 from tests.e2e.conftest import wait_whole
-from tests.e2e.lab import Lab
+from tests.e2e.lab import LEADER, Lab
 from tests.e2e.renames import Renames
 from tests.e2e.running import Outcome, run, wait_until
 from tests.e2e.unattended import list_differences, wait_for_none
@@ -20,6 +21,7 @@ from onebaton.model.secret import Secret
 from onebaton.zone.api import OneZone
 
 PARTITION_S, MAX_PARTITIONS = 16.0, 6
+FIRST_WRITES = 8
 #: Enough for all partitions of a file, so that no lost write is hidden by a later one.
 ROWS = 2500
 #: As ``onedb fsck`` does it on one server.
@@ -58,11 +60,24 @@ class DivergingZone:
             followers = [address for address in self.servers if address != leader]
             with self.renames.writing():
                 time.sleep(1)
-                with partition(self.lab, leader, *followers):
+                with partition(self.lab, leader, *followers), ThreadPoolExecutor(1) as pool:
+                    first_writes = pool.submit(self._write_first, followers)
                     self._hold_back([one for one in followers if one in lacking][:1])
+                first_writes.result()
                 wait_whole(self.lab, self.generation)
             self.wait_until_settled()
         raise AssertionError(f"only {lacking} lack a write")
+
+    def _write_first(self, servers: Sequence[str]) -> None:
+        """Write before the new leader's monitoring does: the first records are the skipped ones."""
+        until = time.monotonic() + PARTITION_S
+        while time.monotonic() < until:
+            for address in servers:
+                if (self.lab.raft(address) or {}).get("STATE") == LEADER:
+                    for _ in range(FIRST_WRITES):
+                        self.renames.write_to(address)
+                    return
+            time.sleep(0.05)
 
     def _hold_back(self, servers: Sequence[str]) -> None:
         """Heartbeats keep these from standing for election, so that a complete server wins."""
