@@ -24,10 +24,9 @@ def diverging(administrator: Administrator) -> DivergingZone:
     return DivergingZone(administrator.estate, HAND_BUILT, Renames(administrator.estate, ROWS))
 
 
-def test_adopt_names_the_server_that_lacks_writes(diverging, administrator: Administrator):
+def test_adopt_names_the_server_that_lacks_writes(diverging, administrator, tmp_path):
     (lacking,) = diverging.diverge(1)
-    command = administrator.adopt_command("--out", str(diverging.lab.folder / "other/cluster.yaml"))
-    (diverging.lab.folder / "other").mkdir(exist_ok=True)
+    command = administrator.adopt_command("--out", str(tmp_path / "cluster.yaml"))
     out = " ".join(administrator.run_command(command).out.split())
     assert f"the data of {diverging.lab.name_of(lacking)} diverged" in out
     assert (out.count(" diverged "), "onebaton recover" in out) == (1, True)
