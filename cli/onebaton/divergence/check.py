@@ -57,11 +57,13 @@ class DivergenceCheck:
                     break
         return self._add_results(world)
 
-    def examine(self, world: World, settled: Collection[Row] = ()) -> Examination:
+    def examine(
+        self, world: World, settled: Collection[Row] = (), earlier: Examination | None = None
+    ) -> Examination:
         witnesses = _list_witnesses(world)
         following = [member.host for member in witnesses if member.health is Health.HEALTHY]
         hosts = [member.host for member in witnesses]
-        found = self.examine_hosts(hosts, len(world.members), following, settled)
+        found = self.examine_hosts(hosts, len(world.members), following, settled, earlier)
         self._results = {
             (member.host, member.passed_over): _conclude(found, member) for member in witnesses
         }
@@ -73,11 +75,17 @@ class DivergenceCheck:
         zone_size: int,
         following: Collection[SshTarget] = (),
         settled: Collection[Row] = (),
+        earlier: Examination | None = None,
     ) -> Examination:
         """Compare the servers on these machines, the leader's first. An error is a result too."""
         try:
             found = examine(
-                self.databases, hosts, self.reporter, following=following, settled=settled
+                self.databases,
+                hosts,
+                self.reporter,
+                following=following,
+                settled=settled,
+                earlier=earlier,
             )
         except OnebatonError as error:
             found = Examination(0, {}, unsure={host.name: error.message for host in hosts})

@@ -5,7 +5,7 @@ to apply are applied to its rows in memory. So a server whose ``oned`` is down i
 """
 
 import contextlib
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from itertools import chain, islice
@@ -39,12 +39,15 @@ def examine(
     *,
     following: Collection[SshTarget] = (),
     settled: Collection[Row] = (),
+    earlier: Examination | None = None,
 ) -> Examination:
     """Compare those of the servers that can be read.
 
     :param hosts: the leader's comes first.
     :param following: these are given a moment to reach the leader's record.
     :param settled: the operator has decided on the overwritten writes to these rows.
+    :param earlier: the examination that a repair has just followed. If it was complete, only its
+        rows and those of marked records are read.
     """
     reporter.progress(f"comparing the databases of {', '.join(host.name for host in hosts)}")
     with contextlib.ExitStack() as stack:
@@ -58,7 +61,7 @@ def examine(
                 unsure[host.name] = error.message
         if not snapshots:
             return Examination(0, {}, unsure=unsure)
-        return _Comparison(snapshots, unsure, reporter).run(settled)
+        return _Comparison(snapshots, unsure, reporter).run(settled, earlier)
 
 
 @dataclass
@@ -81,14 +84,18 @@ class _Comparison:
     def first(self) -> Snapshot:
         return next(iter(self.snapshots.values()))
 
-    def run(self, settled: Collection[Row]) -> Examination:
+    def run(self, settled: Collection[Row], earlier: Examination | None) -> Examination:
         self._leave_out_strangers()
         marked = {host.name: own.list_marked() for host, own in self.snapshots.items()}
         marks = {name: tuple(record.index for record in own) for name, own in marked.items()}
         tables = self._list_comparable()
         named = sorted({row for r in chain(*marked.values()) for row in self._name_rows(r, tables)})
         versions = self._read(named)
-        candidates = (row for row in self._list_differing(tables) if row not in versions)
+        if earlier is not None and earlier.covers(marks):
+            suspected: Iterable[Row] = (difference.row for difference in earlier.differences)
+        else:
+            suspected = self._list_differing(tables)
+        candidates = (row for row in suspected if row not in versions)
         while len(versions) < len(named) + MAX_ROWS and (rows := [*islice(candidates, CHUNK)]):
             versions |= {row: own for row, own in self._read(rows).items() if _differ(own)}
         is_partial = next(candidates, None) is not None

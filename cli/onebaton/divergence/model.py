@@ -1,6 +1,6 @@
 """Rows, the log's writes to them, and the ways in which servers differ."""
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from enum import Enum, auto
 
@@ -150,6 +150,11 @@ class Examination:
     unsure: Mapping[str, str] = field(default_factory=dict)
     odd_tables: Mapping[str, frozenset[str]] = field(default_factory=dict)
     is_partial: bool = False
+
+    def covers(self, servers: Collection[str]) -> bool:
+        """Whether these servers were equal in everything but ``differences``."""
+        is_complete = not (self.unsure or self.odd_tables or self.is_partial)
+        return is_complete and self.marks.keys() >= {*servers}
 
     def conclude(self, server: str) -> Comparison:
         rows = (str(one.row) for one in self.differences if server in one.suspects)

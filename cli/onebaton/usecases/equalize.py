@@ -72,8 +72,8 @@ class Equalizer:
     def run(self) -> None:
         context, leader = self.change.context, leader_of(self.world).host.name
         started_at, begin = context.clock.now(), context.clock.monotonic()
+        found = self._examine(None)
         for number in itertools.count(1):
-            found = self._examine()
             if leader not in found.marks:
                 problem = found.unsure.get(leader, "its database does not answer")
                 unread = [*describe_data(leader, Comparison(problem=problem))]
@@ -81,6 +81,7 @@ class Equalizer:
             if not (decisions := [*self._decide(found.differences)]):
                 break
             self._write(decisions, found.index, f"{SAVED}/{self.change.run}-{number}.sql")
+            found = self._examine(found)
         self.change.lock.require()
         cleared = context.divergence.clear_marks()
         if self._repairs or cleared:
@@ -92,9 +93,9 @@ class Equalizer:
             )
         self._conclude(found)
 
-    def _examine(self) -> Examination:
+    def _examine(self, earlier: Examination | None) -> Examination:
         """An unclear row stays so, although the repair of other rows removes the doubt's reason."""
-        found = self.change.context.divergence.examine(self.world, self._settled)
+        found = self.change.context.divergence.examine(self.world, self._settled, earlier)
         self._unclear |= {one.row for one in found.differences if one.cause is Cause.UNCLEAR}
         differences = (
             replace(one, cause=Cause.UNCLEAR) if one.row in self._unclear else one
