@@ -64,12 +64,12 @@ class Renames:
         """One more write, of a client that does not use the virtual IP."""
         with self._guard:
             row, name = next(self._turn), next(self._names)
-        self._rename(address, row, name)
+        self._rename(self._lab.endpoint(address), row, name)
 
-    def _rename(self, address: str, row: int, name: str) -> None:
+    def _rename(self, endpoint: str, row: int, name: str) -> None:
         self.acknowledged.pop(row, None)
         with contextlib.suppress(*FAILURES):
-            self._lab.call(address, "one.secgroup.rename", row, name, timeout_s=TIMEOUT_S)
+            self._lab.call(endpoint, "one.secgroup.rename", row, name, timeout_s=TIMEOUT_S)
             self.acknowledged[row] = name
             self.times.append(time.monotonic())
 

@@ -18,7 +18,7 @@ from tests.real.unattended.site import find_longest_pause
 
 from onebaton.errors import OnebatonError
 from onebaton.model.secret import Secret
-from onebaton.zone.api import OneZone
+from onebaton.zone.api import Long, OneZone
 
 PARTITION_S, MAX_PARTITIONS = 16.0, 6
 FIRST_WRITES = 8
@@ -63,21 +63,29 @@ class DivergingZone:
                 with partition(self.lab, leader, *followers), ThreadPoolExecutor(1) as pool:
                     first_writes = pool.submit(self._write_first, followers)
                     self._hold_back([one for one in followers if one in lacking][:1])
-                first_writes.result()
+                    self._send_heartbeat(first_writes.result(), leader)
                 wait_whole(self.lab, self.generation)
             self.wait_until_settled()
         raise AssertionError(f"only {lacking} lack a write")
 
-    def _write_first(self, servers: Sequence[str]) -> None:
-        """Write before the new leader's monitoring does: the first records are the skipped ones."""
+    def _write_first(self, servers: Sequence[str]) -> str:
+        """Wait for the new leader, and write before its monitoring does. Returns its address."""
         until = time.monotonic() + PARTITION_S
         while time.monotonic() < until:
             for address in servers:
                 if (self.lab.raft(address) or {}).get("STATE") == LEADER:
                     for _ in range(FIRST_WRITES):
                         self.renames.write_to(address)
-                    return
+                    return address
             time.sleep(0.05)
+        raise AssertionError("no other server was elected")
+
+    def _send_heartbeat(self, leader: str, deposed: str) -> None:
+        """Decide a race: the deposed leader skips records if a heartbeat comes before them."""
+        said, nothing = self.lab.raft(leader), Long(0)
+        sender = said["SERVER_ID"], Long(said["COMMIT"]), said["TERM"]
+        record = nothing, 0, nothing, 0, nothing, ""
+        self.lab.call(self.lab.endpoint(deposed), "one.zone.replicate", *sender, *record)
 
     def _hold_back(self, servers: Sequence[str]) -> None:
         """Heartbeats keep these from standing for election, so that a complete server wins."""
