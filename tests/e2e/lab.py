@@ -374,6 +374,8 @@ class Lab:
             "mariadb -N opennebula -e \"SELECT GROUP_CONCAT(table_name SEPARATOR ', ') INTO @t "
             "FROM information_schema.tables WHERE table_schema = 'opennebula' AND "
             "table_name NOT IN ('logdb', 'db_versioning', 'local_db_versioning', "
+            # Each leader's monitord writes these for itself, and not through Raft.
+            "'host_monitoring', 'vm_monitoring', "
             "'system_attributes'); EXECUTE IMMEDIATE CONCAT('CHECKSUM TABLE ', @t); "
             # Term and vote are each server's own.
             "SELECT name, MD5(body) FROM system_attributes WHERE name <> 'RAFT_STATE'\"",
