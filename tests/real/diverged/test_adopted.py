@@ -8,6 +8,7 @@ from tests.e2e.conftest import wait_whole
 from tests.e2e.containers import run_script
 from tests.e2e.podman_hosts import switch_off, switch_on
 from tests.e2e.renames import Renames
+from tests.e2e.running import wait_until
 from tests.real.administrator import Administrator
 from tests.real.diverged.partitions import ROWS, DivergingZone
 from tests.real.estate import HAND_BUILT
@@ -58,8 +59,16 @@ def test_a_lost_machine(diverging: DivergingZone):
 
 def test_a_stopped_zone(diverging: DivergingZone):
     lab = diverging.lab
-    for address in sorted(diverging.servers, key=lab.leader().__ne__):
-        lab.sh(address, "systemctl stop opennebula")
+    servers, state = diverging.servers, "systemctl is-active opennebula || true"
+    for address in servers:
+        lab.sh(address, "systemctl stop --no-block opennebula")
+    # An oned that hangs in its shutdown is killed after 90 s.
+    wait_until(
+        "the stop of all servers",
+        lambda: all(lab.sh(one, state).strip() in ("inactive", "failed") for one in servers),
+        timeout_s=300,
+        interval_s=1,
+    )
     diverging.onebaton("recover")
     wait_whole(lab, HAND_BUILT)
     diverging.wait_until_settled()
