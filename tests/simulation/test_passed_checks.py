@@ -5,6 +5,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 import pytest
+from tests.cases import read_case
 from tests.fakes.cloud import FakeCloud
 from tests.fakes.desired import desired
 from tests.fakes.simulated.commands import Commands, commands, simulate
@@ -129,3 +130,11 @@ def test_a_finished_rollout_does_not_advise_a_rehearsal(site: Site):
     assert "onebaton rehearse" in site.zone.out
     assert site.passes("rollout")
     assert "onebaton rehearse" not in site.zone.out.rpartition("done in")[2]
+
+
+def test_the_rehearsal_names_what_will_refuse_the_rollout(site: Site):
+    site.cloud.objects = read_case("access-port-becomes-trunk/cloud.xml")
+    assert site.passes("rehearse")
+    report = " ".join(site.zone.out.split())
+    assert "a rollout will be refused: with OpenNebula 7.4.0" in report
+    assert "fault:ovs-access-port-becomes-trunk" in report

@@ -3,21 +3,26 @@
 A check is a function with ``@check``. Its docstring states the condition and ``because`` the
 reason; users see both. It yields a result for each problem or unknown, and last its evidence, which
 is shown only if the check passes. Checks do no input or output.
+
+Its inputs say what it needs. One with ``@cloud_check`` needs only :class:`CloudInputs`, so
+``assess`` and ``rehearse`` make it too. The others need the zone as ``cluster.yaml`` describes it.
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import TypeVar
+from typing import TypedDict, TypeVar, Unpack
 
 from pydantic.json_schema import SkipJsonSchema
 
 from onebaton.health.checkup import Checkup
+from onebaton.health.fault_search import Impact
 from onebaton.model.facts import Examination, FrontEndFacts, RaftHook, Unknown
 from onebaton.model.federation import FederatedZone
 from onebaton.model.fields import NOT_IN_JSON
 from onebaton.model.finding import Finding, Verdict
 from onebaton.model.hosts import Placement
+from onebaton.model.survey import CloudSurvey
 from onebaton.model.world import Member
 from onebaton.rollout.progress import AT_REST, PendingChanges
 from onebaton.rollout.situation import Situation
@@ -43,6 +48,34 @@ class Diagnosis:
     way_out: str
     subjects: SkipJsonSchema[tuple[str, ...]] = field(default=(), metadata=NOT_IN_JSON)
     is_next_step: SkipJsonSchema[bool] = field(default=False, metadata=NOT_IN_JSON)
+
+
+@dataclass(frozen=True, slots=True)
+class CloudInputs:
+    """What can be read with the zone's logins alone, and the release that it is judged against.
+
+    :param examinations: of the front-ends, by name.
+    :param faults: those that are new in the target release; ``None`` if there was no search.
+    :param accepted: the losses that the operator has accepted.
+    :param has_containers: the new nodes are known to be containers.
+    """
+
+    running: str
+    target: str
+    examinations: Mapping[str, Examination | Unknown]
+    survey: CloudSurvey | Unknown
+    faults: tuple[Impact, ...] | None
+    accepted: tuple[str, ...] = ()
+    is_federated: bool = False
+    has_containers: bool = False
+
+    @property
+    def machines(self) -> dict[str, Examination]:
+        return {n: exam for n, exam in self.examinations.items() if isinstance(exam, Examination)}
+
+    def not_examined(self) -> Iterator[Finding]:
+        reasons = {n: e.reason for n, e in self.examinations.items() if isinstance(e, Unknown)}
+        return unknown(reasons, "; ".join(dict.fromkeys(reasons.values())))
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,8 +114,23 @@ class DoctorInputs:
         return tuple(m for m in self.members if m not in busy_members(self.situation))
 
     @property
+    def cloud(self) -> CloudInputs:
+        checkup, desired, leader = self.checkup, self.situation.desired, self.situation.leader
+        names = (member.host.name for member in self.members)
+        return CloudInputs(
+            running=(leader.version if leader is not None else None) or "0",
+            target=desired.image.version,
+            examinations={n: checkup.examinations.get(n, Unknown("was not asked")) for n in names},
+            survey=checkup.survey,
+            faults=checkup.faults,
+            accepted=(*desired.cut.accepted.items, *self.dropped),
+            is_federated=desired.role != "standalone",
+            has_containers=self.placement.has_containers,
+        )
+
+    @property
     def machines(self) -> dict[str, Examination]:
-        return {name: exam for name, exam in self._examinations() if isinstance(exam, Examination)}
+        return self.cloud.machines
 
     def facts(self, read: Callable[[FrontEndFacts], T | None]) -> dict[str, T]:
         """One fact of each member's machine by name, where it is known."""
@@ -93,12 +141,7 @@ class DoctorInputs:
         return unknown([m.host.name for m in self.members if m.host.name not in known], reason)
 
     def not_examined(self) -> Iterator[Finding]:
-        reasons = {name: e.reason for name, e in self._examinations() if isinstance(e, Unknown)}
-        return unknown(reasons, "; ".join(dict.fromkeys(reasons.values())))
-
-    def _examinations(self) -> Iterator[tuple[str, Examination | Unknown]]:
-        for name in (member.host.name for member in self.members):
-            yield name, self.checkup.examinations.get(name, Unknown("was not asked"))
+        return self.cloud.not_examined()
 
 
 def busy_members(situation: Situation) -> tuple[Member | None, ...]:
@@ -126,21 +169,35 @@ def unknown(names: Iterable[str], reason: str, remedy: str = _RESTORE_ACCESS) ->
         yield Finding("", "", reason or "no answer", remedy, Verdict.UNKNOWN, subjects)
 
 
-CheckFunction = Callable[[DoctorInputs], Iterator[Finding]]
+CloudFunction = Callable[[CloudInputs], Iterable[Finding]]
+ZoneFunction = Callable[[DoctorInputs], Iterable[Finding]]
+
+
+def _find_nothing(_case: object) -> Iterable[Finding]:
+    return ()
 
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """A condition for a rollout, and the function that evaluates it.
+    """A condition for a rollout, and the functions that evaluate it.
 
     :param blocks: it can find blockers, so its unknown results block a rollout too.
+    :param warns_in_plan: a plan repeats its warnings.
+    :param stops_rehearsal: a rehearsal cannot be made despite a blocker of ``on_cloud``.
     """
 
     id: str
     condition: str
     because: str
-    blocks: bool
-    evaluate: CheckFunction
+    blocks: bool = True
+    on_cloud: CloudFunction = _find_nothing
+    on_zone: ZoneFunction = _find_nothing
+    warns_in_plan: bool = False
+    stops_rehearsal: bool = False
+
+    def evaluate(self, case: DoctorInputs) -> Iterator[Finding]:
+        yield from self.on_cloud(case.cloud)
+        yield from self.on_zone(case)
 
     def diagnose(self, case: DoctorInputs) -> Iterator[Diagnosis]:
         results = list(self.evaluate(case))
@@ -168,11 +225,35 @@ class Check:
         return found.what or self.condition
 
 
-def check(id: str, *, because: str, blocks: bool = True) -> Callable[[CheckFunction], Check]:  # noqa: A002
-    """Turn a function into a :class:`Check`; its docstring becomes ``condition``."""
+class Traits(TypedDict, total=False):
+    """The optional fields of a :class:`Check`."""
 
-    def decorate(evaluate: CheckFunction) -> Check:
-        sentence = (evaluate.__doc__ or "").removesuffix(".")
-        return Check(id, sentence[:1].lower() + sentence[1:], because, blocks, evaluate)
+    blocks: bool
+    warns_in_plan: bool
+    stops_rehearsal: bool
 
-    return decorate
+
+def check(
+    name: str, *, because: str, on_cloud: CloudFunction = _find_nothing, **traits: Unpack[Traits]
+) -> Callable[[ZoneFunction], Check]:
+    """Turn a function into a :class:`Check`; its docstring becomes ``condition``.
+
+    :param on_cloud: a part of the check that needs less.
+    """
+    return lambda function: Check(
+        name, _read_condition(function), because, on_cloud=on_cloud, on_zone=function, **traits
+    )
+
+
+def cloud_check(
+    name: str, *, because: str, **traits: Unpack[Traits]
+) -> Callable[[CloudFunction], Check]:
+    """As :func:`check`, for a function that needs only :class:`CloudInputs`."""
+    return lambda function: Check(
+        name, _read_condition(function), because, on_cloud=function, **traits
+    )
+
+
+def _read_condition(function: CloudFunction | ZoneFunction) -> str:
+    sentence = (function.__doc__ or "").removesuffix(".")
+    return sentence[:1].lower() + sentence[1:]

@@ -1,9 +1,10 @@
-"""Runs all checks of a zone before a rollout.
+"""The one list of checks, and what ``assess``, ``rehearse``, ``doctor`` and a plan take from it.
 
 A check calls the rollout's gate (:mod:`onebaton.rollout.gates`) instead of repeating its condition,
 and adds what the gate does not cover. :func:`find_blockers` makes a rollout refuse those too.
 """
 
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from onebaton.health import (
@@ -13,8 +14,8 @@ from onebaton.health import (
     machine_checks,
     zone_checks,
 )
-from onebaton.health.check import Check, Diagnosis, DoctorInputs, busy_members
-from onebaton.model.finding import Finding
+from onebaton.health.check import Check, CloudInputs, Diagnosis, DoctorInputs, busy_members
+from onebaton.model.finding import Finding, Verdict
 from onebaton.model.world import World
 from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.situation import Situation
@@ -43,6 +44,25 @@ CHECKS = [
 
 def diagnose(case: DoctorInputs) -> tuple[Diagnosis, ...]:
     return tuple(found for check in CHECKS for found in check.diagnose(case))
+
+
+def judge_cloud(case: CloudInputs) -> Iterator[tuple[Check, Finding]]:
+    """Yield the problems that can be found without ``cluster.yaml``, each with its check."""
+    for check in CHECKS:
+        for found in check.on_cloud(case):
+            if found.verdict is not Verdict.OK:
+                yield check, replace(found, id=found.id or check.id, what=check.sentence(found))
+
+
+def list_plan_warnings(case: DoctorInputs) -> tuple[str, ...]:
+    """List what a plan warns of, each with its remedy."""
+    return tuple(
+        f"{found.what} ({found.evidence}). {found.remedy}"
+        for check in CHECKS
+        if check.warns_in_plan
+        for found in check.evaluate(case)
+        if found.verdict is Verdict.WARNING
+    )
 
 
 def without_busy_members(desired: DesiredState, world: World) -> World | None:

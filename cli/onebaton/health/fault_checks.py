@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 
 from onebaton.config.inventory import is_accepted
-from onebaton.health.check import DoctorInputs, check, seen
+from onebaton.health.check import CloudInputs, cloud_check, seen
 from onebaton.health.fault_search import Impact, Matches
 from onebaton.health.faults import Fault
 from onebaton.model.finding import Finding, Verdict
@@ -14,25 +14,16 @@ from onebaton.util.plural import plural
 _READ_AGAIN = "Check that the leader answers `onevnet list` and `onevm list`, then check again."
 
 
-@check("known-faults", because="such a fault harms VMs although the upgrade itself succeeds")
-def known_faults(case: DoctorInputs) -> Iterator[Finding]:
+@cloud_check(
+    "known-faults",
+    because="such a fault harms VMs although the upgrade itself succeeds",
+    warns_in_plan=True,
+)
+def known_faults(case: CloudInputs) -> Iterator[Finding]:
     """This cloud is safe from the known faults of the target release."""
-    impacts, desired = case.checkup.faults, case.situation.desired
-    if impacts is None:
-        return
-    accepted = (*desired.cut.accepted.items, *case.dropped)
-    yield from judge_faults(impacts, desired.image.version, accepted=accepted)
-    yield seen(f"tested for {plural(len(impacts), 'fault')} that the running release lacks")
-
-
-def list_fault_warnings(case: DoctorInputs) -> tuple[str, ...]:
-    """List the faults that a plan warns of, each with its remedy."""
-    results = known_faults.evaluate(case)
-    return tuple(
-        f"{found.what} ({found.evidence}). {found.remedy}"
-        for found in results
-        if found.verdict is Verdict.WARNING
-    )
+    if case.faults is not None:
+        yield from judge_faults(case.faults, case.target, accepted=case.accepted)
+        yield seen(f"tested for {plural(len(case.faults), 'fault')} that the running release lacks")
 
 
 def judge_faults(

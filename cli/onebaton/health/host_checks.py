@@ -6,9 +6,9 @@ They yield nothing on a platform without hosts.
 from collections.abc import Iterator
 from dataclasses import replace
 
-from onebaton.health.check import DoctorInputs, check, seen, warning
+from onebaton.health.check import CloudInputs, DoctorInputs, check, seen, warning
 from onebaton.health.evidence import list_by_name, list_values
-from onebaton.model.finding import Finding, Verdict
+from onebaton.model.finding import Finding
 from onebaton.model.hosts import Placement, Requirement
 from onebaton.model.survey import CloudSurvey, HostMemory
 
@@ -41,22 +41,38 @@ def host_podman(case: DoctorInputs) -> Iterator[Finding]:
         yield from _judge(case.placement, Requirement.PODMAN)
 
 
-@check("host-mounts", because="a container gets shared storage only from its host")
+def _find_container_obstacles(case: CloudInputs) -> Iterator[Finding]:
+    if case.has_containers and isinstance(case.survey, CloudSurvey):
+        yield from case.survey.container_obstacles
+
+
+@check(
+    "host-mounts",
+    because="a container gets shared storage only from its host",
+    on_cloud=_find_container_obstacles,
+    stops_rehearsal=True,
+)
 def host_mounts(case: DoctorInputs) -> Iterator[Finding]:
     """The hosts have the nodes' volumes, and no datastore needs more than those."""
     if case.placement.has_containers:
-        if isinstance(survey := case.checkup.survey, CloudSurvey):
-            yield from survey.container_obstacles
         yield from _judge(case.placement, Requirement.MOUNTS)
 
 
-@check("host-pool", because="a node cannot start without its disk, and stops on a full one")
+@check(
+    "host-pool",
+    because="a node cannot start without its disk, and stops on a full one",
+    warns_in_plan=True,
+)
 def host_pool(case: DoctorInputs) -> Iterator[Finding]:
     """The hosts have usable storage with enough space."""
     yield from _judge(case.placement, Requirement.POOL)
 
 
-@check("host-network", because="the nodes and the virtual IP must share one network segment")
+@check(
+    "host-network",
+    because="the nodes and the virtual IP must share one network segment",
+    warns_in_plan=True,
+)
 def host_network(case: DoctorInputs) -> Iterator[Finding]:
     """The hosts can connect the nodes to their networks."""
     yield from _judge(case.placement, Requirement.NETWORK)
@@ -77,7 +93,12 @@ def host_maintenance(case: DoctorInputs) -> Iterator[Finding]:
         yield seen("no host restarts its nodes, or reboots together with another")
 
 
-@check("host-spread", because="a zone without a quorum accepts no writes", blocks=False)
+@check(
+    "host-spread",
+    because="a zone without a quorum accepts no writes",
+    blocks=False,
+    warns_in_plan=True,
+)
 def host_spread(case: DoctorInputs) -> Iterator[Finding]:
     """The zone keeps its quorum if one host fails."""
     host_of = case.placement.host_of
@@ -101,6 +122,7 @@ def host_spread(case: DoctorInputs) -> Iterator[Finding]:
     "reserved-memory",
     because="OpenNebula lists front-ends as wild VMs, and its scheduler gives their memory away",
     blocks=False,
+    warns_in_plan=True,
 )
 def reserved_memory(case: DoctorInputs) -> Iterator[Finding]:
     """OpenNebula reserves the nodes' memory on its hypervisors."""
@@ -130,15 +152,4 @@ def _is_same_machine(hypervisor: HostMemory, host: str, placement: Placement) ->
     theirs = {hypervisor.name, hypervisor.hostname}
     return any(
         f"{a}.".startswith(f"{b}.") or b.startswith(f"{a}.") for a in ours for b in theirs if b
-    )
-
-
-def list_warnings(case: DoctorInputs) -> tuple[str, ...]:
-    """What a plan warns of, each with its remedy."""
-    checks = (host_pool, host_network, host_spread, reserved_memory)
-    results = (found for one in checks for found in one.evaluate(case))
-    return tuple(
-        f"{found.what} ({found.evidence}). {found.remedy}"
-        for found in results
-        if found.verdict is Verdict.WARNING
     )

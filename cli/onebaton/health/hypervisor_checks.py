@@ -7,7 +7,17 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
 from onebaton.config.inventory import is_accepted
-from onebaton.health.check import DoctorInputs, blocker, check, from_gate, seen, unknown, warning
+from onebaton.health.check import (
+    CloudInputs,
+    DoctorInputs,
+    blocker,
+    check,
+    cloud_check,
+    from_gate,
+    seen,
+    unknown,
+    warning,
+)
 from onebaton.health.compatibility import find_removed, find_systems, numbers_of
 from onebaton.health.evidence import abridge, list_values
 from onebaton.model.facts import Unknown
@@ -33,31 +43,29 @@ _MANAGERS = {
 }
 
 
-@check("removed-drivers", because="what uses a removed driver stops working")
-def removed_drivers(case: DoctorInputs) -> Iterator[Finding]:
+@cloud_check("removed-drivers", because="what uses a removed driver stops working")
+def removed_drivers(case: CloudInputs) -> Iterator[Finding]:
     """The target release has the drivers that hosts, datastores and networks use."""
-    survey, desired, leader = case.checkup.survey, case.situation.desired, case.situation.leader
-    target, running = desired.image.version, leader.version if leader is not None else None
+    survey, target, running = case.survey, case.target, case.running
     if isinstance(survey, Unknown):
         remedy = "Check that the leader answers `onehost list`, then check again."
-        if find_removed(target) != find_removed(running or "0"):
+        if find_removed(target) != find_removed(running):
             yield from unknown(["the cloud"], survey.reason, remedy)
         else:
             yield warning("the hypervisors and drivers were not checked", survey.reason, remedy)
     elif survey.users:
-        accepted = (*desired.cut.accepted.items, *case.dropped)
-        yield from _judge_drivers(survey, target, running=running or "0", accepted=accepted)
+        yield from _judge_drivers(survey, target, running=running, accepted=case.accepted)
 
 
-@check(
+@cloud_check(
     "hypervisor-systems",
     because="the vendor builds and tests the node packages only for certified systems",
     blocks=False,
 )
-def hypervisor_systems(case: DoctorInputs) -> Iterator[Finding]:
+def hypervisor_systems(case: CloudInputs) -> Iterator[Finding]:
     """The target release supports the hypervisors' operating systems."""
-    if isinstance(survey := case.checkup.survey, CloudSurvey) and survey.software:
-        yield from _judge_systems(survey, case.situation.desired.image.version)
+    if isinstance(survey := case.survey, CloudSurvey) and survey.software:
+        yield from _judge_systems(survey, case.target)
         yield from _not_reached(survey)
 
 
@@ -138,13 +146,6 @@ def find_removed_drivers(
     for found in _judge_drivers(survey, target, running=running, accepted=accepted):
         if found.blocks:
             yield replace(found, id="drivers-removed")
-
-
-def judge_hypervisors(survey: CloudSurvey, target: str, *, running: str) -> Iterator[Finding]:
-    """The checks that need no ``cluster.yaml``: removed drivers, and the hypervisors' systems."""
-    yield from _judge_drivers(survey, target, running=running, accepted=())
-    yield from _judge_systems(survey, target)
-    yield from _not_reached(survey)
 
 
 def find_unsupported(software: Mapping[str, HostSoftware | Unknown], target: str) -> list[Finding]:

@@ -4,7 +4,17 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 
 from onebaton.config.inventory import is_accepted
-from onebaton.health.check import DoctorInputs, blocker, check, from_gate, seen, unknown, warning
+from onebaton.health.check import (
+    CloudInputs,
+    DoctorInputs,
+    blocker,
+    check,
+    cloud_check,
+    from_gate,
+    seen,
+    unknown,
+    warning,
+)
 from onebaton.health.evidence import (
     ENABLE_UNIT,
     against,
@@ -201,12 +211,33 @@ def _check_uploads(name: str, machine: Examination, free: int) -> Iterator[Findi
         yield warning(f"uploads are filling the database's disk of {name}", evidence, remedy)
 
 
-@check("datastores", because="files on a front-end's own disk have to follow the leader")
+def _find_uncopyable(case: CloudInputs) -> Iterator[Finding]:
+    for name, machine in case.machines.items():
+        if machine.unreadable:
+            yield Finding(
+                "datastore-unreadable",
+                f"a datastore on {name} cannot be copied",
+                f"oneadmin cannot read {machine.unreadable}",
+                "Give oneadmin permission to read it, or remove it.",
+            )
+        if machine.exported:
+            yield Finding(
+                "datastore-exported",
+                f"{name} is the file server of its datastores",
+                f"it exports {machine.exported} by NFS, so VMs would keep using the old files",
+                "Move these datastores to shared storage that stays, and mount that on the "
+                "hypervisors and on the front-end.",
+            )
+
+
+@check(
+    "datastores",
+    because="files on a front-end's own disk have to follow the leader",
+    on_cloud=_find_uncopyable,
+)
 def datastores(case: DoctorInputs) -> Iterator[Finding]:
     """Disks and images on a machine's own disk can be copied to the next leader."""
     yield from from_gate(gates.no_bound_objects(case.situation))
-    for name, machine in case.machines.items():
-        yield from _uncopyable(name, machine)
     yield from case.others_unknown(case.facts(lambda facts: facts), "it could not be examined")
     places = case.facts(lambda facts: facts.local_places if facts.local_datastores else None)
     for name in places if case.situation.desired.size > 1 else ():
@@ -232,30 +263,16 @@ def copies(case: DoctorInputs) -> Iterator[Finding]:
     yield seen("none is missing or set aside")
 
 
-def _uncopyable(name: str, machine: Examination) -> Iterator[Finding]:
-    if machine.unreadable:
-        yield Finding(
-            "datastore-unreadable",
-            f"a datastore on {name} cannot be copied",
-            f"oneadmin cannot read {machine.unreadable}",
-            "Give oneadmin permission to read it, or remove it.",
-        )
-    if machine.exported:
-        yield Finding(
-            "datastore-exported",
-            f"{name} is the file server of its datastores",
-            f"it exports {machine.exported} by NFS, so VMs would keep using the old files",
-            "Move these datastores to shared storage that stays, and mount that on the "
-            "hypervisors and on the front-end.",
-        )
-
-
-@check("sqlite", because="rows that cannot be read or stored would be missing from the copy")
-def sqlite(case: DoctorInputs) -> Iterator[Finding]:
+@cloud_check(
+    "sqlite",
+    because="rows that cannot be read or stored would be missing from the copy",
+    stops_rehearsal=True,
+)
+def sqlite(case: CloudInputs) -> Iterator[Finding]:
     """SQLite files are intact, and MariaDB can store all their values."""
     for name, machine in case.machines.items():
-        yield from find_sqlite_problems(name, machine)
-        if machine.has_sqlite and case.situation.desired.role != "standalone":
+        yield from _find_sqlite_problems(name, machine)
+        if machine.has_sqlite and case.is_federated:
             yield Finding(
                 "federated-sqlite",
                 f"{name} has SQLite, and its successor would have MariaDB",
@@ -266,7 +283,7 @@ def sqlite(case: DoctorInputs) -> Iterator[Finding]:
     yield seen("there is none, or all of its rows were read")
 
 
-def find_sqlite_problems(name: str, machine: Examination) -> Iterator[Finding]:
+def _find_sqlite_problems(name: str, machine: Examination) -> Iterator[Finding]:
     if machine.corruption:
         what = f"the SQLite file of {name} is corrupt"
         yield blocker(what, machine.corruption, CORRUPTION_REMEDY)

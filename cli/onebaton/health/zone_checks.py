@@ -4,7 +4,17 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from onebaton.cutover.rules import CUT_GATES, rehearsed
-from onebaton.health.check import DoctorInputs, blocker, check, from_gate, seen, unknown, warning
+from onebaton.health.check import (
+    CloudInputs,
+    DoctorInputs,
+    blocker,
+    check,
+    cloud_check,
+    from_gate,
+    seen,
+    unknown,
+    warning,
+)
 from onebaton.health.evidence import (
     against,
     amount,
@@ -199,11 +209,11 @@ def schema(case: DoctorInputs) -> Iterator[Finding]:
     yield seen(f"schema {list_values(set(schemas.values()))} on {len(schemas)} machines")
 
 
-@check(
+@cloud_check(
     "encoding",
     because="onebaton replays log records and migrates rows in the database's character set",
 )
-def encoding(case: DoctorInputs) -> Iterator[Finding]:
+def encoding(case: CloudInputs) -> Iterator[Finding]:
     """The connections of oned have the character set of its database."""
     for name, machine in case.machines.items():
         used, stored = machine.encoding, machine.database_charset
@@ -218,8 +228,10 @@ def encoding(case: DoctorInputs) -> Iterator[Finding]:
     yield seen("DB/ENCODING is not set, or is the database's")
 
 
-@check("topology", because="onebaton copies the local database, and must be able to stop a server")
-def topology(case: DoctorInputs) -> Iterator[Finding]:
+@cloud_check(
+    "topology", because="onebaton copies the local database, and must be able to stop a server"
+)
+def topology(case: CloudInputs) -> Iterator[Finding]:
     """Each server has its own local database, and no cluster manager fails it over."""
     for name, machine in case.machines.items():
         yield from explain_topology(name, machine.topology)

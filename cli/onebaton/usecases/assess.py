@@ -14,13 +14,14 @@ from onebaton.config.schema import SshConfig
 from onebaton.config.types import SecretSource
 from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError
-from onebaton.health.fault_checks import judge_faults
+from onebaton.health.check import CloudInputs
+from onebaton.health.doctor import judge_cloud
 from onebaton.health.fault_search import search_faults
-from onebaton.health.hypervisor_checks import judge_hypervisors
+from onebaton.model.facts import Examination, Unknown
 from onebaton.model.finding import Finding, Verdict
 from onebaton.model.image import Image
 from onebaton.model.node import SshTarget
-from onebaton.model.topology import REMOTE, explain_topology
+from onebaton.model.topology import REMOTE
 from onebaton.model.world import Health, Member
 from onebaton.model.zone import SOLO_ID, Server
 from onebaton.node.access.names import ServerNames
@@ -81,9 +82,11 @@ def assess(access: Access, release: Release, *, plain: bool | None) -> Assessmen
                 "in the container",
             )
             rows, trials = _try_release(context, production, image)
-            reporter.begin("reading the hypervisors, and searching for known faults", "read-only")
+            reporter.begin(
+                "examining the servers and hypervisors, and the known faults", "read-only"
+            )
             findings = [*production.unequal, *_find_obstacles(found)]
-            findings += _examine_cloud(context, access, found)
+            findings += (one for _, one in judge_cloud(_read_cloud(context, access, found)))
             rows += [_describe(one) for one in findings if one.verdict is not Verdict.OK]
     return AssessmentView(
         zone_name=found.zone.name,
@@ -173,7 +176,6 @@ def _try_release(
 def _find_obstacles(found: ZoneMachines) -> Iterator[Finding]:
     """What ``assess`` can read, but a rollout cannot take over."""
     name, machine = found.host.name, found.machine
-    yield from explain_topology(name, machine.topology)
     obstacle = find_database_obstacle(machine, is_solo=found.is_solo)
     if obstacle is not None and REMOTE not in machine.topology:
         what, remedy = obstacle
@@ -185,17 +187,32 @@ def _find_obstacles(found: ZoneMachines) -> Iterator[Finding]:
         )
 
 
-def _examine_cloud(context: Context, access: Access, found: ZoneMachines) -> Iterator[Finding]:
-    """The doctor's findings about hypervisors, drivers and the release's known faults."""
+def _read_cloud(context: Context, access: Access, found: ZoneMachines) -> CloudInputs:
     running, target = found.machine.version, context.config.image.version
     server = Server(SOLO_ID, found.host.name, context.endpoint(found.host.address))
     server = server if found.leader is not None else replace(server, endpoint=access.endpoint)
     leader = Member(server, Health.HEALTHY)
-    yield from judge_hypervisors(context.cloud.survey(leader, log_in=True), target, running=running)
-    impacts = search_faults(
-        partial(context.cloud.read_pool, leader), running=running, target=target
+    read_pool = partial(context.cloud.read_pool, leader)
+    return CloudInputs(
+        running,
+        target,
+        _examine_servers(context, found),
+        context.cloud.survey(leader, log_in=True),
+        search_faults(read_pool, running=running, target=target),
+        is_federated=context.config.zone.role != "standalone",
     )
-    yield from judge_faults(impacts, target)
+
+
+def _examine_servers(context: Context, found: ZoneMachines) -> dict[str, Examination | Unknown]:
+    """The generated settings describe the container, and not the servers' database and address."""
+    examinations = context.examiner.examine(found.hosts)
+    for server, examination in examinations.items():
+        if isinstance(examination, Examination):
+            machine = found.machines[server]
+            examinations[server] = replace(
+                examination, topology=machine.topology, database_charset=machine.database[1]
+            )
+    return examinations
 
 
 def _describe(found: Finding) -> AssessmentRow:

@@ -7,17 +7,17 @@ from onebaton.adoption.inventory import review, review_image
 from onebaton.concurrency.parallel import in_background, on_each
 from onebaton.context import Context
 from onebaton.errors import OnebatonError
-from onebaton.health.check import DoctorInputs
+from onebaton.health.check import CloudInputs, DoctorInputs
 from onebaton.health.checkup import collect_checkup
 from onebaton.health.fault_search import Impact, search_faults
 from onebaton.jobs.rules import describe_jobs
 from onebaton.model.facts import ConfigChange, Undecided, Unknown
-from onebaton.model.world import World
+from onebaton.model.world import Member, World
 from onebaton.node.config.configuration import unread
 from onebaton.node.config.oned_conf import hook_of
 from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.situation import Situation
-from onebaton.rollout.steps.step import desired_nodes
+from onebaton.rollout.steps.step import desired_nodes, leader_of
 from onebaton.usecases.observation import survey_cloud, survey_zones
 
 
@@ -29,7 +29,7 @@ def collect_inputs(
     :param log_in: to the hypervisors too. That finds no blocker, and waits for those that are down.
     """
     config, situation = context.config, Situation(desired, world)
-    with in_background(partial(_search_faults, context, situation)) as searching:
+    with in_background(partial(_search_faults, context, situation.leader, desired)) as searching:
         checkup = collect_checkup(
             context.api,
             context.examiner.examine,
@@ -57,6 +57,22 @@ def collect_inputs(
     )
 
 
+def collect_cloud_inputs(context: Context, desired: DesiredState, world: World) -> CloudInputs:
+    """Read only what the checks of the cloud judge, without logging in to the hypervisors."""
+    config, leader = context.config, leader_of(world)
+    with in_background(partial(_search_faults, context, leader, desired)) as searching:
+        return CloudInputs(
+            running=leader.version or "0",
+            target=desired.image.version,
+            examinations=context.examiner.examine([member.host for member in world.members]),
+            survey=survey_cloud(context, world, log_in=False),
+            faults=searching.result(),
+            accepted=(*desired.cut.accepted.items, *config.fates.dropped),
+            is_federated=desired.role != "standalone",
+            has_containers=bool(config.podman_hosts),
+        )
+
+
 def find_undecided(context: Context, desired: DesiredState, world: World) -> tuple[Undecided, ...]:
     """What the servers have and new nodes would lack, although it has no fate."""
     config = context.config
@@ -72,13 +88,14 @@ def find_undecided(context: Context, desired: DesiredState, world: World) -> tup
     return (*review(replace(found, items=(*items,)), config), *of_image)
 
 
-def _search_faults(context: Context, situation: Situation) -> tuple[Impact, ...] | None:
+def _search_faults(
+    context: Context, leader: Member | None, desired: DesiredState
+) -> tuple[Impact, ...] | None:
     """Search the cloud for the target release's faults. A clone's drivers are only simulated."""
-    leader = situation.leader
     if context.config.clone is not None or leader is None:
         return None
     read = partial(context.cloud.read_pool, leader)
-    running, target = leader.version or "0", situation.desired.image.version
+    running, target = leader.version or "0", desired.image.version
     return search_faults(read, running=running, target=target)
 
 

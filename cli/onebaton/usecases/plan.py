@@ -12,9 +12,7 @@ from onebaton.context import Context
 from onebaton.cutover.duration import Durations
 from onebaton.definition.records import digest_overlay
 from onebaton.health.check import DoctorInputs
-from onebaton.health.doctor import diagnose, find_blockers, without_busy_members
-from onebaton.health.fault_checks import list_fault_warnings
-from onebaton.health.host_checks import list_warnings
+from onebaton.health.doctor import diagnose, find_blockers, list_plan_warnings, without_busy_members
 from onebaton.hypervisors.step import as_transitions
 from onebaton.hypervisors.upgrade import FleetUpgrade, can_reach_hosts
 from onebaton.hypervisors.waves import Wave, plan_after
@@ -127,12 +125,11 @@ class Decision:
         if self.examined is None:
             return view
         checkup, placement = self.examined.checkup, self.examined.placement
-        warnings = (*list_warnings(self.examined), *list_fault_warnings(self.examined))
         return replace(
             view,
             carried=checkup.carried,
             jobs=checkup.jobs,
-            warnings=(*view.warnings, *checkup.lost, *warnings),
+            warnings=(*view.warnings, *checkup.lost, *list_plan_warnings(self.examined)),
             hosts={name: placement.host_of[name] for name in placement.new},
         )
 

@@ -8,23 +8,24 @@ from onebaton.context import Context
 from onebaton.cutover.rehearse import Rehearsal, key_of, save_rehearsal
 from onebaton.definition.records import digest_overlay
 from onebaton.errors import OnebatonError, RefusedError, UsageError
-from onebaton.health.machine_checks import find_sqlite_problems
-from onebaton.model.facts import Examination
+from onebaton.health.doctor import judge_cloud
 from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.model.losses import offer_losses
 from onebaton.model.node import ClonePhase, SshTarget
+from onebaton.model.world import World
 from onebaton.node.cutover.isolation import pack_isolation
-from onebaton.rollout.steps.step import Stopwatch, leader_of
+from onebaton.rollout.desired import DesiredState
+from onebaton.rollout.steps.step import Stopwatch
 from onebaton.usecases.change import begin_change, make_step_context, name_run
 from onebaton.usecases.clones import create_clone, remove_clone
 from onebaton.usecases.cloning import CloneRequest
+from onebaton.usecases.doctor_inputs import collect_cloud_inputs
 from onebaton.usecases.losses import suggest_settings, suggesting_settings
 from onebaton.usecases.observation import observe
 from onebaton.usecases.overlay import check_against_image
 from onebaton.usecases.rollout import roll_out
 from onebaton.views import RehearsalView, WorkloadsView
 from onebaton.workloads.findings import list_refusals
-from onebaton.zone.datastores import read_container_obstacles
 
 #: Name of a clone that is created for one rehearsal.
 TEMPORARY = "for-rehearsal"
@@ -57,11 +58,9 @@ def rehearse(
 def _migrate(context: Context, *, keep: bool) -> RehearsalView:
     with suggesting_settings(context), begin_change(context, "rehearse") as change:
         ctx, retry = make_step_context(context), change.resume_command
-        _require_storable(context, retry)
-        if context.config.podman_hosts:
-            _require_container_storage(context, retry)
         world = observe(context)
         desired = change.target.choose(world)
+        later_refusals = _check_cloud(context, desired, world, retry)
         check_against_image(context, desired.image)
         context.platform.isolate_new_nodes(pack_isolation(context.config))
         rehearsal = Rehearsal(
@@ -75,7 +74,8 @@ def _migrate(context: Context, *, keep: bool) -> RehearsalView:
             try_workloads=partial(_try_workloads, context),
             compare_files=partial(_compare_files, context),
         )
-        return _save(context, rehearsal.run(accepted=context.accepted.tables, keep=keep))
+        view = rehearsal.run(accepted=context.accepted.tables, keep=keep)
+        return _save(context, replace(view, notes=(*view.notes, *later_refusals)))
 
 
 def _isolate(context: Context, node: SshTarget, server: SshTarget) -> None:
@@ -102,20 +102,17 @@ def _compare_files(context: Context, leader: SshTarget, node: SshTarget) -> list
     ]
 
 
-def _require_container_storage(context: Context, retry: str) -> None:
-    """A rollout gets this refusal from the doctor."""
-    endpoint = leader_of(observe(context)).server.endpoint
-    obstacles = read_container_obstacles(context.open_api(60.0), endpoint)
-    refuse_if_any(context.config.zone.name, obstacles, retry_command=retry)
-
-
-def _require_storable(context: Context, retry: str) -> None:
-    """Only a single front-end can have SQLite; refuse before a node is created for it."""
-    if address := context.config.zone.solo_address:
-        context.reporter.progress(f"examining the database of {address}")
-        found = context.examiner.examine([SshTarget(address, address)])[address]
-        problems = find_sqlite_problems(address, found) if isinstance(found, Examination) else ()
-        refuse_if_any(context.config.zone.name, [*problems], retry_command=retry)
+def _check_cloud(context: Context, desired: DesiredState, world: World, retry: str) -> list[str]:
+    """Refuse what would make the rehearsal fail, and describe what will only refuse the rollout."""
+    context.reporter.progress("examining the servers and the cloud")
+    results = judge_cloud(collect_cloud_inputs(context, desired, world))
+    blockers = [(check, found) for check, found in results if found.blocks]
+    fatal = [found for check, found in blockers if check.stops_rehearsal]
+    refuse_if_any(context.config.zone.name, fatal, retry_command=retry)
+    return [
+        f"a rollout will be refused: {found.what} ({found.evidence}). {found.remedy}"
+        for _, found in blockers
+    ]
 
 
 def rehearse_in_clone(context: Context, name: str | None, *, keep: bool) -> RehearsalView:

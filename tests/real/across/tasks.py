@@ -170,7 +170,7 @@ def _on_ceph(operation: Callable, gate: str, preparation: Callable | None) -> Ha
 FAILING = "failing-resize"
 _GATES = {name: kind.pattern for name, kind in interruptions.KINDS.items()}
 _RESIZE, _UNPACK = "blockresize {uuid}", "^tar -xSf .*/{id}$"
-_HABITS = {
+ALL_HABITS = {
     **HABITS,
     **{
         f"ceph-{name}": _on_ceph(kind.operation, kind.pattern, kind.preparation)
@@ -204,7 +204,7 @@ _HABITS = {
 }
 #: Each prepares a task, given the site and its own name.
 TASKS: dict[str, Callable[[FileSite, str], Task]] = {
-    **{name: partial(follow, habit) for name, habit in _HABITS.items()},
+    **{name: partial(follow, habit) for name, habit in ALL_HABITS.items()},
     "ceph-prolog": partial(deploy, CEPH_SYSTEM, CEPH_BASE, " clone .*-{id}-0$"),
     "ceph-boot": partial(deploy, CEPH_SYSTEM, CEPH_BASE, "create .*/{id}/deployment.0"),
     "ceph-create-image": partial(create_image, CEPH_IMAGES, _GATES["create-image"]),

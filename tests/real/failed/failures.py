@@ -51,7 +51,7 @@ def fail_operations(site: FileSite) -> None:
     with ThreadPoolExecutor(AT_ONCE) as pool:
         vms = dict(zip(FAILURES, pool.map(partial(_fail, site), FAILURES), strict=True))
     site.call("vm.recover", vms["deleted"], DELETE)
-    _wait_until_settled(site, vms["deleted"])
+    wait_until_settled(site, vms["deleted"])
 
 
 def _fail(site: FileSite, name: str) -> int:
@@ -60,11 +60,11 @@ def _fail(site: FileSite, name: str) -> int:
     vm = task.begin().id
     gates.wait_until_reached(name)
     gates.fail(name)
-    _wait_until_settled(site, vm)
+    wait_until_settled(site, vm)
     return vm
 
 
-def _wait_until_settled(site: FileSite, vm: int, *, may_fail: bool = True) -> None:
+def wait_until_settled(site: FileSite, vm: int, *, may_fail: bool = True) -> None:
     def is_settled() -> bool:
         state = state_of(site.read("vm", vm))
         return state in AT_REST or (may_fail and state[1] in FAILURE_STATES)
@@ -125,5 +125,5 @@ def recover_vms(site: FileSite) -> list[int]:
     for vm in vms:
         site.call("vm.recover", vm, RETRY)
     for vm in vms:
-        _wait_until_settled(site, vm, may_fail=False)
+        wait_until_settled(site, vm, may_fail=False)
     return vms

@@ -55,6 +55,12 @@ class Gates:
         wait_until(f"a driver at the gate {name}", is_reached, timeout_s=300)
         self._remove(f"{name}.pattern")
 
+    def remove(self, name: str) -> bool:
+        """Returns whether a driver has reached the gate."""
+        is_reached = bool(self._find(f"{name}.reached"))
+        self._remove(f"{name}.pattern")
+        return is_reached
+
     def open(self, name: str, *, takes_effect: bool) -> None:
         """End the driver's script, after or before the held command."""
         self._write(f"{name}.open", "after" if takes_effect else "before")

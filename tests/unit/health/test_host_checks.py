@@ -10,6 +10,7 @@ from tests.fakes.planned.zone import zone
 from onebaton.health import host_checks
 from onebaton.health.check import Check, DoctorInputs
 from onebaton.health.checkup import Checkup
+from onebaton.health.doctor import list_plan_warnings
 from onebaton.model.finding import Verdict
 from onebaton.model.hosts import Placement, Requirement
 from onebaton.model.survey import CloudSurvey, HostMemory
@@ -57,7 +58,7 @@ def test_each_problem_of_a_host_has_one_check(requirement, blocks):
 def test_a_host_with_a_majority_of_the_voters_is_a_warning(hosts, is_at_risk):
     inputs = case(*hosts)
     assert problems_of(inputs) == [("host-spread", W, False)] * is_at_risk
-    assert len(host_checks.list_warnings(inputs)) == is_at_risk
+    assert len(list_plan_warnings(inputs)) == is_at_risk
 
 
 @pytest.mark.parametrize(

@@ -84,8 +84,7 @@ def test_a_remedy_can_be_followed_without_the_file(remedy: str, reworded: str):
         ({}, []),
         ({"database_server": "8.0.40 (MySQL Community Server)"}, ["database"]),
         ({"charset": ""}, ["database"]),
-        ({"topology_remote": "db:3306", "charset": ""}, ["topology-remote"]),
-        ({"topology_replicated": "Galera"}, ["topology-replicated"]),
+        ({"topology_remote": "db:3306", "charset": ""}, []),
     ],
 )
 def test_a_database_that_only_assess_can_read_is_a_problem_in_the_report(seen, obstacles):

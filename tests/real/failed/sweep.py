@@ -1,0 +1,167 @@
+"""Makes each operation fail at each command of its driver, whichever commands the release runs.
+
+A failure can make OpenNebula itself damage a VM. So these VMs are not compared with the ledger, but
+with what they were after their failure.
+"""
+
+import re
+import time
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from functools import partial
+
+from tests.e2e.running import wait_until
+from tests.real.across.tasks import ALL_HABITS
+from tests.real.cloud import TIMEOUT_S
+from tests.real.failed.failures import DELETE, FAILURE_STATES, RETRY
+from tests.real.in_use import operations
+from tests.real.in_use.gates import Gates
+from tests.real.in_use.operations import (
+    AT_REST,
+    DONE,
+    POWEROFF,
+    RUNNING,
+    STOPPED,
+    UNDEPLOYED,
+    new_name,
+    state_of,
+)
+from tests.real.in_use.site import SYSTEM
+from tests.real.on_files.site import SSH_SYSTEM, FileSite
+from tests.real.on_files.users import Habit, prepare
+
+AT_ONCE = 6
+#: oned begins most operations only after it has answered the call.
+BEGINNING_S = 2.0
+UNKNOWN, FAILURE = ("3", "16"), 0
+_NAMES = (
+    *("cbt-backup", "live-migrate", "cold-migrate", "stop", "undeploy", "suspend", "attach"),
+    *("detach", "snapshot", "resize", "delete-system-snapshot"),
+)
+OPERATIONS = {
+    **{name: ALL_HABITS[name] for name in _NAMES},
+    "system-snapshot": Habit(operations.snapshot_system, SYSTEM, ""),
+    "boot": Habit(operations.resume, SYSTEM, "", state=POWEROFF),
+    "restore": Habit(operations.resume, SYSTEM, "", preparation=operations.suspend),
+    "terminate": Habit(operations.terminate, SSH_SYSTEM, ""),
+}
+#: The call with which a user gives up an operation whose driver hangs.
+CANCELLATIONS = {
+    "cbt-backup": ("vm.backupcancel",),
+    "live-migrate": ("vm.recover", FAILURE),
+    "snapshot": ("vm.recover", FAILURE),
+    "stop": ("vm.recover", DELETE),
+}
+#: The program, and its subcommand if it has some. The monitoring's calls are read-only.
+_COMMAND = re.compile(
+    r"(virsh) (?:(?:--connect|-c) \S+ |-\S+ )*(\S+)|(qemu-img) (\S+)|(tar|rsync|dd) ()"
+)
+
+
+@dataclass(frozen=True)
+class Failure:
+    operation: str
+    command: str
+    vm: int
+
+
+def fail_each_command(site: FileSite) -> list[Failure]:
+    with ThreadPoolExecutor(AT_ONCE) as pool:
+        swept = pool.map(partial(_sweep, site), OPERATIONS)
+        cancelled = pool.map(partial(_cancel, site), CANCELLATIONS)
+        return [*(one for failures in swept for one in failures), *cancelled]
+
+
+def _sweep(site: FileSite, name: str) -> list[Failure]:
+    """One operation succeeds, and shows the commands. A VM that is left as it was is used again."""
+    gates, habit, failures = Gates(site.estate), OPERATIONS[name], []
+    vm = prepare(site, new_name(name), habit)
+    for program, subcommand in _list_commands(site, habit, vm):
+        if habit.preparation or state_of(site.read("vm", vm)) != habit.state:
+            vm = prepare(site, new_name(name), habit)
+        gates.close(name, f"^{program} (.* )?{subcommand}.*{_mention(site, vm)}")
+        gates.fail(name)
+        habit.operation(site, vm)
+        _wait_until_settled(site, vm)
+        if gates.remove(name):
+            failures.append(Failure(name, f"{program} {subcommand}".strip(), vm))
+    assert failures, name
+    return failures
+
+
+def _list_commands(site: FileSite, habit: Habit, vm: int) -> list[tuple[str, str]]:
+    list_lines = partial(Gates(site.estate).list_commands, _mention(site, vm))
+    earlier = Counter(list_lines())
+    habit.operation(site, vm).require_completed(site)
+    _wait_until_settled(site, vm)
+    lines = [line for line in Counter(list_lines()) - earlier if "--readonly" not in line]
+    matches = filter(None, map(_COMMAND.match, lines))
+    return [*dict.fromkeys(tuple(w for w in one.groups() if w is not None) for one in matches)]
+
+
+def _mention(site: FileSite, vm: int) -> str:
+    """Matches the VM's domain or directory, in Python and in bash."""
+    uuid = site.read("vm", vm).findtext("DEPLOY_ID")
+    return f"({uuid}|(one-|/datastores/+[0-9]+/+| - ){vm}([^0-9]|$))"
+
+
+def _cancel(site: FileSite, name: str) -> Failure:
+    gates, habit, gate = Gates(site.estate), OPERATIONS[name], f"cancelled-{name}"
+    vm = prepare(site, new_name(gate), habit)
+    gates.close(gate, habit.gate.format(id=vm, uuid=site.read("vm", vm).findtext("DEPLOY_ID")))
+    habit.operation(site, vm)
+    gates.wait_until_reached(gate)
+    method, *arguments = CANCELLATIONS[name]
+    site.call(method, vm, *arguments)
+    time.sleep(BEGINNING_S)
+    gates.fail(gate)
+    _wait_until_settled(site, vm)
+    return Failure(name, "cancelled", vm)
+
+
+def _wait_until_settled(site: FileSite, vm: int) -> None:
+    def is_settled() -> bool:
+        state = state_of(site.read("vm", vm))
+        return state in (*AT_REST, UNKNOWN) or state[1] in FAILURE_STATES
+
+    time.sleep(BEGINNING_S)
+    wait_until(f"the end of VM {vm}'s operation", is_settled, timeout_s=TIMEOUT_S, interval_s=1)
+
+
+def list_vms(site: FileSite) -> list[int]:
+    return [int(vm.findtext("ID")) for vm in site.list("vm", -1)]
+
+
+def read_disks(site: FileSite) -> dict[int, str]:
+    """The checksum of each VM's first disk, or why it cannot be read."""
+
+    def read(vm: int) -> str:
+        return site.read_checksum(*site.locate_disk(site.read("vm", vm)))
+
+    with ThreadPoolExecutor(AT_ONCE) as pool:
+        return dict(zip(vms := list_vms(site), pool.map(read, vms), strict=True))
+
+
+def start_and_delete(site: FileSite) -> dict[str, str]:
+    """Recover or resume each VM, then delete it. Returns the errors of those that did not run."""
+
+    def use(number: int) -> tuple[str, str]:
+        state = state_of(site.read("vm", number))
+        if state[1] in FAILURE_STATES:
+            site.call("vm.recover", number, RETRY)
+            _wait_until_settled(site, number)
+        if (state := state_of(site.read("vm", number))) not in (RUNNING, DONE):
+            if state in (STOPPED, UNDEPLOYED):
+                operations.place(site, number, SSH_SYSTEM)
+            elif state[1] not in FAILURE_STATES:
+                site.call("vm.action", "resume", number)
+            _wait_until_settled(site, number)
+        vm = site.read("vm", number)
+        is_usable = state_of(vm) in (RUNNING, DONE)
+        if state_of(vm) != DONE:
+            site.call("vm.recover", number, DELETE)
+        return vm.findtext("NAME"), "" if is_usable else vm.findtext("USER_TEMPLATE/ERROR", "none")
+
+    with ThreadPoolExecutor(AT_ONCE) as pool:
+        return {name: error for name, error in pool.map(use, list_vms(site)) if error}
