@@ -14,7 +14,6 @@ from functools import partial
 from tests.e2e.running import wait_until
 from tests.real.across.tasks import ALL_HABITS
 from tests.real.cloud import TIMEOUT_S
-from tests.real.failed.failures import DELETE, FAILURE_STATES, RETRY
 from tests.real.in_use import operations
 from tests.real.in_use.gates import Gates
 from tests.real.in_use.operations import (
@@ -23,18 +22,24 @@ from tests.real.in_use.operations import (
     POWEROFF,
     RUNNING,
     STOPPED,
+    SUSPENDED,
     UNDEPLOYED,
+    Request,
     new_name,
     state_of,
 )
 from tests.real.in_use.site import SYSTEM
-from tests.real.on_files.site import SSH_SYSTEM, FileSite
+from tests.real.on_files.site import DRIVER_REPORT_S, SSH_SYSTEM, FileSite
 from tests.real.on_files.users import Habit, prepare
 
 AT_ONCE = 6
-#: oned begins most operations only after it has answered the call.
-BEGINNING_S = 2.0
-UNKNOWN, FAILURE = ("3", "16"), 0
+#: oned begins most operations only after it has answered the call, and some leave no trace.
+PATIENCE_S = 10.0
+#: ``LCM_STATE`` of a VM that waits for ``onevm recover``.
+FAILURE_STATES = {*map(str, (*range(36, 43), 44, *range(46, 51), 61))}
+UNKNOWN = ("3", "16")
+#: The operations of ``one.vm.recover``.
+FAILURE, RETRY, DELETE = 0, 2, 3
 _NAMES = (
     *("cbt-backup", "live-migrate", "cold-migrate", "stop", "undeploy", "suspend", "attach"),
     *("detach", "snapshot", "resize", "delete-system-snapshot"),
@@ -70,7 +75,9 @@ def fail_each_command(site: FileSite) -> list[Failure]:
     with ThreadPoolExecutor(AT_ONCE) as pool:
         swept = pool.map(partial(_sweep, site), OPERATIONS)
         cancelled = pool.map(partial(_cancel, site), CANCELLATIONS)
-        return [*(one for failures in swept for one in failures), *cancelled]
+        failures = [*(one for failures in swept for one in failures), *cancelled]
+    _correct_domains(site)
+    return failures
 
 
 def _sweep(site: FileSite, name: str) -> list[Failure]:
@@ -82,8 +89,7 @@ def _sweep(site: FileSite, name: str) -> list[Failure]:
             vm = prepare(site, new_name(name), habit)
         gates.close(name, f"^{program} (.* )?{subcommand}.*{_mention(site, vm)}")
         gates.fail(name)
-        habit.operation(site, vm)
-        _wait_until_settled(site, vm)
+        _wait_until_settled(site, vm, habit.operation(site, vm))
         if gates.remove(name):
             failures.append(Failure(name, f"{program} {subcommand}".strip(), vm))
     assert failures, name
@@ -94,7 +100,7 @@ def _list_commands(site: FileSite, habit: Habit, vm: int) -> list[tuple[str, str
     list_lines = partial(Gates(site.estate).list_commands, _mention(site, vm))
     earlier = Counter(list_lines())
     habit.operation(site, vm).require_completed(site)
-    _wait_until_settled(site, vm)
+    time.sleep(DRIVER_REPORT_S)
     lines = [line for line in Counter(list_lines()) - earlier if "--readonly" not in line]
     matches = filter(None, map(_COMMAND.match, lines))
     return [*dict.fromkeys(tuple(w for w in one.groups() if w is not None) for one in matches)]
@@ -114,19 +120,38 @@ def _cancel(site: FileSite, name: str) -> Failure:
     gates.wait_until_reached(gate)
     method, *arguments = CANCELLATIONS[name]
     site.call(method, vm, *arguments)
-    time.sleep(BEGINNING_S)
+    time.sleep(DRIVER_REPORT_S)
     gates.fail(gate)
     _wait_until_settled(site, vm)
     return Failure(name, "cancelled", vm)
 
 
-def _wait_until_settled(site: FileSite, vm: int) -> None:
-    def is_settled() -> bool:
-        state = state_of(site.read("vm", vm))
-        return state in (*AT_REST, UNKNOWN) or state[1] in FAILURE_STATES
+def _wait_until_settled(site: FileSite, vm: int, request: Request | None = None) -> None:
+    began = time.monotonic()
 
-    time.sleep(BEGINNING_S)
+    def is_settled() -> bool:
+        has_begun = (request and request.poll(site)) or time.monotonic() - began > PATIENCE_S
+        state = state_of(site.read("vm", vm))
+        return has_begun and (state in (*AT_REST, UNKNOWN) or state[1] in FAILURE_STATES)
+
     wait_until(f"the end of VM {vm}'s operation", is_settled, timeout_s=TIMEOUT_S, interval_s=1)
+
+
+def _correct_domains(site: FileSite) -> None:
+    """As the administrator would: a failed driver can leave a domain paused, or running unnoticed.
+
+    Otherwise the monitoring would change these VMs' states at a later moment.
+    """
+    for host in site.estate.hypervisors:
+        for row in site.estate.sh(host, "virsh.real --quiet list").splitlines():
+            _, domain, state = row.split()
+            vm = int(domain.removeprefix("one-"))
+            if state_of(site.read("vm", vm)) in (POWEROFF, DONE):
+                site.estate.sh(host, f"virsh.real destroy {domain}")
+            elif state == "paused":
+                site.estate.sh(host, f"virsh.real resume {domain}")
+                runs = partial(lambda vm: state_of(site.read("vm", vm)) == RUNNING, vm)
+                wait_until(f"the report that VM {vm} runs", runs, timeout_s=TIMEOUT_S)
 
 
 def list_vms(site: FileSite) -> list[int]:
@@ -151,12 +176,10 @@ def start_and_delete(site: FileSite) -> dict[str, str]:
         if state[1] in FAILURE_STATES:
             site.call("vm.recover", number, RETRY)
             _wait_until_settled(site, number)
-        if (state := state_of(site.read("vm", number))) not in (RUNNING, DONE):
-            if state in (STOPPED, UNDEPLOYED):
-                operations.place(site, number, SSH_SYSTEM)
-            elif state[1] not in FAILURE_STATES:
-                site.call("vm.action", "resume", number)
-            _wait_until_settled(site, number)
+        if (state := state_of(site.read("vm", number))) in (STOPPED, UNDEPLOYED):
+            _wait_until_settled(site, number, operations.place(site, number, SSH_SYSTEM))
+        elif state in (POWEROFF, SUSPENDED):
+            _wait_until_settled(site, number, operations.resume(site, number))
         vm = site.read("vm", number)
         is_usable = state_of(vm) in (RUNNING, DONE)
         if state_of(vm) != DONE:

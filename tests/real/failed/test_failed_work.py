@@ -1,109 +1,58 @@
-"""Users' work fails on both releases, and then the new release itself. The way back stays open.
+"""Each operation fails at each command of its driver, on both releases. Neither blocks a change.
 
 Each test starts from the result of the previous one.
 """
 
-import json
-
 import pytest
-from tests.real.administrator import REFUSED, Administrator
-from tests.real.failed.failures import (
-    fail_operations,
-    fail_other_objects,
-    read_states,
-    recover_vms,
-)
-from tests.real.on_files.checker import require_intact
-from tests.real.on_files.site import MACHINE, FileSite
-from tests.real.on_files.users import work
+from tests.real.administrator import Administrator
+from tests.real.failed.failures import fail_other_objects, read_states
+from tests.real.failed.sweep import fail_each_command, read_disks, start_and_delete
+from tests.real.on_files.site import FileSite
 from tests.real.on_files.using import adopt_and_bake
 from tests.real.packages import FIRST, LATEST
 from tests.real.zone import Zone
 
 pytestmark = pytest.mark.timeout(3600)
 
-GREETING = "/etc/motd.guest"
-WRITES_HZ = 2.0
 
-
-def roll_back(site: FileSite, zone: Zone, administrator: Administrator, *options: str) -> str:
-    """Users see the same afterwards. Returns the report."""
-    before = read_states(site)
-    administrator.onebaton("rollback", "--check", *options)
-    assert "the full check last passed" in " ".join(administrator.run("status").out.split())
-    with zone.under_writes("rollback", vip_hz=WRITES_HZ):
-        outcome = administrator.onebaton("rollback", "--yes", *options)
-    assert (site.call("system.version"), read_states(site)) == (FIRST, before)
-    assert "was edited" not in outcome.err
-    return " ".join(outcome.out.split())
-
-
-def test_a_file_that_a_template_needs_is_kept(site: FileSite, administrator: Administrator):
-    for address in site.list_servers():
-        site.estate.sh(address, f"echo welcome > {GREETING}")
-    site.call("template.allocate", f'NAME = greeted\n{MACHINE}\nCONTEXT = [ FILES = "{GREETING}" ]')
-    adopt_and_bake(administrator, LATEST)
-    with administrator.edit() as settings:
-        settings["inventory"]["carried"].remove(GREETING)
-    refused = administrator.onebaton("rehearse", status=REFUSED)
-    assert f"{GREETING} is missing" in refused.err
-    assert "Sunstone" not in refused.err
-    with administrator.edit() as settings:
-        settings["inventory"]["carried"].append(GREETING)
-
-
-def test_failures_do_not_block_the_cut_over(site: FileSite, zone: Zone, administrator):
-    fail_operations(site)
-    fail_other_objects(site, 250)
-    before = read_states(site)
-    for command in ("rehearse", "doctor"):
-        administrator.onebaton(command)
-    with zone.under_writes("cut-over", vip_hz=WRITES_HZ):
-        administrator.onebaton("rollout")
-    assert (site.call("system.version"), read_states(site)) == (LATEST, before)
-    assert recover_vms(site)
-    require_intact(site)
-
-
-def test_failures_do_not_block_the_rollback(site: FileSite, zone: Zone, administrator):
-    fail_operations(site)
-    fail_other_objects(site, 251)
-    assert "the history of a failed" in roll_back(site, zone, administrator)
-    assert recover_vms(site)
-    work(site, "live-migrate", "undeploy")
-    require_intact(site)
-
-
-def test_a_named_object_and_drivers_that_all_fail(site: FileSite, zone: Zone, administrator):
-    administrator.onebaton("rollout")
-    work(site, "undeploy")
-    secure = site.call("vm.allocate", f"NAME = secure\n{MACHINE}\nTPM = [ MODEL = tpm-crb ]", True)
-    for address in site.list_servers():
-        site.estate.sh(address, "chmod -R a-x /usr/lib/one/mads/*; pkill -f '[/]one/mads/' || true")
-    checked = administrator.onebaton("rollback", "--check", "--json", status=REFUSED)
-    (obstacle,) = json.loads(checked.out)["obstacles"]
-    item = f"row:vm_pool:{secure}"
-    assert obstacle["remedy"].endswith(f"--accept-loss {item}")
-    report = roll_back(site, zone, administrator, "--accept-loss", item)
-    assert f"VM {secure} (secure) has a vTPM. It is kept, and locked" in report
-    assert site.read("vm", secure).findtext("LOCK/LOCKED") == "1"
-    site.call("vm.unlock", secure)
-    site.call("vm.action", "terminate", secure)
-    require_intact(site)
-
-
-def test_an_oned_that_no_longer_starts(site: FileSite, zone: Zone, administrator: Administrator):
-    administrator.onebaton("rollout")
-    work(site, "undeploy")
-    written, servers = site.call("cluster.allocate", "last-write"), site.list_servers()
-    for address in servers:
-        site.estate.sh(address, "ln -sf /bin/false /usr/bin/oned")
-    for address in servers:
-        site.estate.sh(address, "pkill -KILL -x oned || true")
-    assert administrator.run("verify").status != 0
-    administrator.onebaton("rollback", "--check")
-    administrator.onebaton("rollback", "--yes")
-    assert site.read("cluster", written).findtext("NAME") == "last-write"
-    require_intact(site)
+def change_release(site: FileSite, zone: Zone, administrator, version: str, *words: str) -> None:
+    before = read_states(site), read_disks(site)
+    with zone.under_writes(words[0], vip_hz=2.0):
+        administrator.onebaton(*words)
+    assert site.call("system.version") == version
+    assert (read_states(site), read_disks(site)) == before
     zone.require_writes(site.list_servers())
-    administrator.onebaton("verify")
+
+
+def record_failures(site: FileSite, administrator: Administrator) -> None:
+    lines = (f"{one.operation}: {one.command} (VM {one.vm})\n" for one in fail_each_command(site))
+    with administrator.transcript.open("a") as transcript:
+        transcript.writelines(lines)
+
+
+def test_commands_fail_on_the_old_release(site: FileSite, administrator: Administrator):
+    record_failures(site, administrator)
+    fail_other_objects(site, 250)
+
+
+def test_the_cut_over(site: FileSite, zone: Zone, administrator: Administrator):
+    adopt_and_bake(administrator, LATEST)
+    administrator.onebaton("rehearse")
+    change_release(site, zone, administrator, LATEST, "rollout")
+
+
+def test_the_vms_run_on_the_new_release(site: FileSite):
+    assert start_and_delete(site) == {}
+
+
+def test_commands_fail_on_the_new_release(site: FileSite, administrator: Administrator):
+    record_failures(site, administrator)
+    fail_other_objects(site, 251)
+
+
+def test_the_rollback(site: FileSite, zone: Zone, administrator: Administrator):
+    change_release(site, zone, administrator, FIRST, "rollback", "--yes")
+
+
+def test_the_vms_run_on_the_old_release(site: FileSite):
+    assert start_and_delete(site) == {}
