@@ -6,10 +6,12 @@ Each test starts from the result of the previous one.
 import json
 
 import pytest
+from tests.e2e.running import wait_until
 from tests.real.administrator import REFUSED, Administrator
 from tests.real.failed.failures import (
     read_states,
 )
+from tests.real.in_use import operations
 from tests.real.on_files.checker import require_intact
 from tests.real.on_files.site import MACHINE, FileSite
 from tests.real.on_files.users import work
@@ -53,10 +55,12 @@ def test_a_file_that_a_template_needs_is_kept(site: FileSite, administrator: Adm
 
 def test_a_named_object_and_drivers_that_all_fail(site: FileSite, zone: Zone, administrator):
     administrator.onebaton("rollout")
-    work(site, "undeploy")
+    work(site, "undeploy", "suspend")
     secure = site.call("vm.allocate", f"NAME = secure\n{MACHINE}\nTPM = [ MODEL = tpm-crb ]", True)
     for address in site.list_servers():
-        site.estate.sh(address, "chmod -R a-x /usr/lib/one/mads/*; pkill -f '[/]one/mads/' || true")
+        site.estate.run_script(address, "break_drivers.sh")
+    failed = operations.resume(site, site.find("vm", "suspend", -1))
+    assert wait_until("the failure", lambda: failed.poll(site), interval_s=1) == operations.FAILED
     checked = administrator.onebaton("rollback", "--check", "--json", status=REFUSED)
     (obstacle,) = json.loads(checked.out)["obstacles"]
     item = f"row:vm_pool:{secure}"
