@@ -39,6 +39,7 @@ _EDITED = {
     "replaced": "the edited {} is replaced, and saved with the ending .rpmsave",
     "unknown": "{} is edited, and could not be compared with that of the new package",
 }
+_OWN_CHOICE = ". If you do not want that, set hypervisors.command"
 _UNDER_VMS = (
     ". Running VMs keep the former QEMU until they are migrated or restarted, and hot-plugging may "
     "fail meanwhile; hypervisors.drain avoids that"
@@ -112,7 +113,7 @@ def list_side_effects(inspections: Mapping[str, Inspection]) -> Iterator[str]:
     def describe(found: Inspection) -> Iterator[str]:
         for action, packages in grouped(found.changes).items():
             has_qemu = action == "upgrade" and any(name.startswith("qemu") for name in packages)
-            caution = _UNDER_VMS if has_qemu else ""
+            caution = _UNDER_VMS if has_qemu else _OWN_CHOICE
             yield f"the package step also {action}s {', '.join(packages)}{caution}"
         yield from (_EDITED[fate].format(path) for fate, path in found.edited)
 

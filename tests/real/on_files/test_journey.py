@@ -4,6 +4,7 @@ Its old front-ends host their successors. Each test starts from the result of th
 """
 
 import json
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 
@@ -23,6 +24,13 @@ pytestmark = pytest.mark.timeout(3600)
 
 #: Their VMs and images are not used again until the end.
 ARCHIVES = ("before-the-cut", "after-the-cut")
+#: Every warning of the journey, with what it asks for.
+WARNINGS = (
+    "/etc/one/sched.conf: SCHED_INTERVAL has no effect any more: .* see SCHED_MAX_WND_TIME",
+    "kvm.*: the package step also installs .*ruby-grpc.* set hypervisors.command",
+    "kvm.: `apt upgrade` would downgrade to 6.10.0-1: remove that pin",
+    "/etc/one/oned.conf was edited on .* Make the same change on the old servers",
+)
 
 
 @dataclass(frozen=True)
@@ -40,12 +48,14 @@ class Journey:
             self.site.leave_edits(LATEST)
         require_intact(self.site)
         self.zone.verify(led_by[-1], FIRST if led_by[-1] == HAND_BUILT else LATEST, led_by=led_by)
+        self.administrator.onebaton("verify")
 
     def remove_generation(self, command: str) -> None:
         self.site.edit_oned_conf()
         with working(self.site):
             self.administrator.onebaton(command, "--yes")
         require_intact(self.site)
+        self.administrator.onebaton("verify")
 
 
 @pytest.fixture(scope="module")
@@ -71,6 +81,7 @@ def test_users_fill_the_cloud(site: FileSite):
 
 def test_adopt(administrator: Administrator):
     adopt_as_hosts(administrator, LATEST)
+    administrator.onebaton("verify")
 
 
 def test_first_cut_over(journey: Journey):
@@ -143,3 +154,10 @@ def test_everything_is_usable(site: FileSite):
         site.complete(operations.resume(site, site.find("vm", name, -1)))
         site.create_vm(f"from-{name}", SSH_SYSTEM, image=name)
     require_intact(site, restores_all=True)
+
+
+def test_each_warning_is_expected(administrator: Administrator):
+    printed = {*re.findall(r"(?m)^(?:[\d:]+  )?warning: (.*)", administrator.transcript.read_text())}
+    unexpected = [text for text in printed if not any(re.match(one, text) for one in WARNINGS)]
+    missing = [one for one in WARNINGS if not any(re.match(one, text) for text in printed)]
+    assert (unexpected, missing) == ([], [])
