@@ -13,7 +13,15 @@ from onebaton.model.survey import CloudSurvey, Pool
 from onebaton.model.world import Member, World
 from onebaton.rollout.steps.step import StepContext
 
-_TAGS = {"host": "HOST", "datastore": "DATASTORE", "network": "VNET", "VM": "VM"}
+_TAGS = {
+    "host": "HOST",
+    "datastore": "DATASTORE",
+    "network": "VNET",
+    "VM": "VM",
+    "user": "USER",
+    "group": "GROUP",
+    "service": "DOCUMENT",
+}
 
 
 @dataclass

@@ -16,7 +16,7 @@ _READ_AGAIN = "Check that the leader answers `onevnet list` and `onevm list`, th
 
 @cloud_check(
     "known-faults",
-    because="such a fault harms VMs although the upgrade itself succeeds",
+    because="such a fault harms VMs or users although the upgrade itself succeeds",
     warns_in_plan=True,
 )
 def known_faults(case: CloudInputs) -> Iterator[Finding]:

@@ -64,6 +64,7 @@ class Fault:
     affects: tuple[Selector, ...]
     provided: tuple[Precondition, ...] = ()
     fixed: str | None = None
+    backported: str | None = None
 
     @property
     def loss(self) -> str:
@@ -71,8 +72,11 @@ class Fault:
         return f"fault:{self.id}"
 
     def is_in(self, release: str) -> bool:
-        is_fixed = self.fixed is not None and numbers_of(self.fixed) <= numbers_of(release)
-        return numbers_of(self.first) <= numbers_of(release) and not is_fixed
+        numbers = numbers_of(release)
+        if self.backported is not None and numbers_of(self.backported)[:2] == numbers[:2]:
+            return numbers_of(self.backported) <= numbers
+        is_fixed = self.fixed is not None and numbers_of(self.fixed) <= numbers
+        return numbers_of(self.first) <= numbers and not is_fixed
 
 
 def parse_faults(text: str) -> tuple[Fault, ...]:

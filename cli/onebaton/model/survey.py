@@ -9,7 +9,7 @@ from onebaton.model.zone import version_key
 
 DriverKind = Literal["host", "datastore", "network"]
 #: The pools that the conditions of known faults can test, by the noun for their objects.
-Pool = Literal["host", "datastore", "network", "VM"]
+Pool = Literal["host", "datastore", "network", "VM", "user", "group", "service"]
 #: The hypervisors that a survey logs in to: all, none, or those that are not monitored by drivers
 #: of the zone's series.
 Logins = bool | Literal["doubtful"]

@@ -8,7 +8,7 @@ from onebaton.model.survey import Pool
 from onebaton.zone.answer_xml import stream_objects
 from onebaton.zone.api import PAGE, OneZone
 
-_ALL_USERS, _NOT_DONE = -2, -1
+_ALL_USERS, _NOT_DONE, _SERVICE_TYPE = -2, -1, 100
 
 
 def read_pool(api: OneZone, endpoint: str, pool: Pool) -> Iterator[Element]:
@@ -18,6 +18,12 @@ def read_pool(api: OneZone, endpoint: str, pool: Pool) -> Iterator[Element]:
             return _read_whole(api, endpoint, "hostpool.info", "HOST")
         case "datastore":
             return _read_whole(api, endpoint, "datastorepool.info", "DATASTORE")
+        case "user":
+            return _read_whole(api, endpoint, "userpool.info", "USER")
+        case "group":
+            return _read_whole(api, endpoint, "grouppool.info", "GROUP")
+        case "service":
+            return _read_pages(api, endpoint, "documentpool.info", "DOCUMENT", _SERVICE_TYPE)
         case "network":
             return _read_pages(api, endpoint, "vnpool.info", "VNET")
         case "VM":

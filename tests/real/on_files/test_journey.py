@@ -157,7 +157,9 @@ def test_everything_is_usable(site: FileSite):
 
 
 def test_each_warning_is_expected(administrator: Administrator):
-    printed = {*re.findall(r"(?m)^(?:[\d:]+  )?warning: (.*)", administrator.transcript.read_text())}
+    printed = {
+        *re.findall(r"(?m)^(?:[\d:]+  )?warning: (.*)", administrator.transcript.read_text())
+    }
     unexpected = [text for text in printed if not any(re.match(one, text) for one in WARNINGS)]
     missing = [one for one in WARNINGS if not any(re.match(one, text) for text in printed)]
     assert (unexpected, missing) == ([], [])

@@ -41,4 +41,6 @@ def test_the_cloud_on_ceph(estate: CephEstate, administrator: Administrator):
     warnings = json.loads(plan.out)["warnings"]
     assert [text for text in warnings if re.search("VM template|spelling", text)] == []
     rows = json.loads(doctor.out)["rows"]
-    assert [row["verdict"] for row in rows if row["check"] == "known-faults"] == ["ok"]
+    # This cloud has users in LDAP.
+    faults = [row for row in rows if row["check"] == "known-faults" and row["verdict"] != "ok"]
+    assert [row for row in faults if "LDAP password" not in row["what"]] == []

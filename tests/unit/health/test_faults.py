@@ -56,6 +56,10 @@ def filtered(driver: str, *rules: tuple[str, str]) -> str:
     return network("fw") + vm(NIC={"VN_MAD": driver}, SECURITY_GROUP_RULE=listed)
 
 
+def objects_of(case: str) -> str:
+    return re.sub("</?CLOUD>", "", read_case(f"{case}/cloud.xml"))
+
+
 def cloud_of(objects: str) -> FakeCloud:
     return FakeCloud(objects=f"<CLOUD>{objects}</CLOUD>")
 
@@ -74,6 +78,9 @@ LVM_BRIDGE = datastore(1, "fs_lvm_ssh", 100, BRIDGE_LIST="kvm1")
 DPDK = network("ovswitch", BRIDGE_TYPE="openvswitch_dpdk")
 SNAPSHOT = {"SNAPSHOT": {"SNAPSHOT_ID": 0}, "DISK": {"DRIVER": "qcow2"}}
 ACCESS_NIC = {"VN_MAD": "ovswitch", "VLAN_ID": 20}
+SCALING, GROUP = objects_of("guests-cannot-scale"), objects_of("group-views-lost")
+KEY_HOLDER = objects_of("security-key-ignored")
+APP = "<TWO_FACTOR_AUTH_SECRET>made-up</TWO_FACTOR_AUTH_SECRET>"
 #: For each fault: the objects of clouds that it affects, and of similar ones that it does not.
 EXAMPLES = {
     "ovs-access-port-becomes-trunk": (
@@ -162,6 +169,23 @@ EXAMPLES = {
     ),
     "veeam-needs-onebex": ([datastore(3, "-", VEEAM_DS="yes")], [datastore(3, "-")]),
     "onegate-rejects-old-guests": ([vm(CONTEXT={"TOKEN": "YES"})], [vm(CONTEXT={"TOKEN": "NO"})]),
+    "guests-cannot-scale": (
+        [SCALING],
+        [SCALING.replace(">YES<", ">NO<"), SCALING.replace("SERVICE_ID", "OTHER")],
+    ),
+    "security-keys-ignored": (
+        [KEY_HOLDER],
+        [
+            KEY_HOLDER.replace("<SUNSTONE>", f"<SUNSTONE>{APP}"),
+            KEY_HOLDER.replace("<SUNSTONE>", f"<FIREEDGE>{APP}</FIREEDGE><SUNSTONE>"),
+            re.sub(r"\[.*\]", "[]", KEY_HOLDER),
+        ],
+    ),
+    "groups-lose-views": (
+        [GROUP],
+        [GROUP.replace("<SUNSTONE>", f"{xml('FIREEDGE', VIEWS='cloud')}<SUNSTONE>"), KEY_HOLDER],
+    ),
+    "ldap-passwords-not-decoded": ([objects_of("ldap-encoded-passwords")], [KEY_HOLDER]),
 }
 
 
@@ -254,6 +278,20 @@ def test_an_accepted_fault_is_a_warning():
 )
 def test_only_a_fault_that_the_target_adds_is_new(running, target, is_new):
     assert (TRUNK in {fault.loss for fault in list_new_faults(running, target)}) is is_new
+
+
+@pytest.mark.parametrize(
+    ("release", "is_affected"),
+    [("6.10.4", False), ("6.10.5", True), ("7.0.1", False), ("7.0.2", True), ("7.4.0", True)],
+)
+def test_a_fault_can_be_backported_to_an_earlier_series(release, is_affected):
+    assert FAULTS["ldap-passwords-not-decoded"].is_in(release) is is_affected
+
+
+def test_a_weaker_login_refuses_the_rollout():
+    (found,) = find(cloud_of(KEY_HOLDER))
+    assert (found.verdict, found.loss) == (Verdict.BLOCKER, "fault:security-keys-ignored")
+    assert "1 user: keyholder (5)" in found.evidence
 
 
 def test_nothing_is_read_without_a_new_fault():
