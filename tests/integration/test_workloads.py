@@ -8,7 +8,9 @@ from tests.integration.frontend_lab import Lab, found_zone, front_ends
 
 from onebaton.node.config.hardware import FILE
 from onebaton.node.cutover.new_nodes import NewNodes
+from onebaton.node.database.mariadb import literal
 from onebaton.views import WorkloadsView
+from onebaton.workloads.model import VM_TEMPLATE
 from onebaton.workloads.samples import list_samples
 from onebaton.workloads.sandbox.sandboxes import Sandboxes
 from onebaton.workloads.sandbox.settings import DIRECTORY, NEW, OLD
@@ -68,6 +70,17 @@ def test_equal_vms_share_a_trial(lab: Lab, sandboxes: Sandboxes):
         ("oneadmin", ("web-1", "web-2", "web-3")),
         ("oneadmin", ("big",)),
     ]
+
+
+def test_an_unusual_character_in_a_name_gets_a_trial(lab: Lab, sandboxes: Sandboxes):
+    names = ("web", "größer 2", "a\tb", "c\t\td", "e (f)")
+    with sandboxes.nodes.own(lab.hosts[1]).session(timeout_s=60) as session:
+        rows = ", ".join(f"({n}, {literal(name)}, '<A/>', 0)" for n, name in enumerate(names))
+        insert = f"INSERT INTO template_pool (oid, name, body, uid) VALUES {rows}"  # noqa: S608 - constants
+        session.rows(f"BEGIN; {insert}", what="adding templates")
+        found = [one for one in list_samples(session, DATABASE) if one.pool == VM_TEMPLATE]
+        session.rows("ROLLBACK", what="removing them")
+    assert [one.names for one in found] == [names[:2], names[2:4], names[4:]]
 
 
 def test_objects_are_tried_again_only_after_a_change_of_the_settings(lab, sandboxes, first):

@@ -16,6 +16,8 @@ _HISTORY = r"""\w*TIME LAST_POLL MONITORING (?:PREV_|LCM_|PREV_LCM_)?STATE SEQ H
     ERROR SCHED_MESSAGE BACKUP_IDS \w*VMS CLONES HOST_SHARE WILDS ZOMBIES CPUSPEED USED_LEASES"""
 #: A VM has copies of all attributes of its images, so their names make no difference.
 _IN_VMS = r"IMAGE IMAGE_ID IMAGE_UNAME"
+#: A release may reject other characters in a name, so one of each of those makes a difference.
+_IN_NAME = r"(?s)[\w .\x80-\xff-]|(.)(?=.*\1)"
 
 
 def list_samples(session: Session, database: str) -> list[Sample]:
@@ -29,7 +31,12 @@ def list_samples(session: Session, database: str) -> list[Sample]:
 
 
 def _list_pool(session: Session, pool: Pool) -> list[Sample]:
-    statement = sql("workloads/samples.sql", table=pool.table, ignored=_match_ignored(pool))
+    statement = sql(
+        "workloads/samples.sql",
+        table=pool.table,
+        ignored=_match_ignored(pool),
+        ignored_in_name=_IN_NAME,
+    )
     rows = session.rows(statement.replace("ROWS_TO_TRY", pool.rows), what=f"grouping {pool.table}")
     samples = [
         Sample(pool, int(oid), owner, int(count), tuple(names.split("\n")), digest)

@@ -4,7 +4,8 @@
 SELECT MIN(id), MIN(owner), COUNT(*), digest, GROUP_CONCAT(name ORDER BY id SEPARATOR '\n' LIMIT 3)
 FROM (
   SELECT o.oid AS id, o.name, COALESCE(u.name, '') AS owner,
-    MD5(CONCAT_WS(' ', u.oid, h.digest, REGEXP_REPLACE(BINARY o.body, :ignored, '\\1'))) AS digest
+    MD5(CONCAT_WS(' ', u.oid, h.digest, REGEXP_REPLACE(BINARY o.body, :ignored, '\\1'),
+      NULLIF(REGEXP_REPLACE(BINARY o.name, :ignored_in_name, ''), ''))) AS digest
   FROM (SELECT oid, name, body, uid FROM `:table` WHERE ROWS_TO_TRY) o
   LEFT JOIN user_pool u ON u.oid = o.uid
   LEFT JOIN (
