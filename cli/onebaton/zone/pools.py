@@ -9,25 +9,26 @@ from onebaton.zone.answer_xml import stream_objects
 from onebaton.zone.api import PAGE, OneZone
 
 _ALL_USERS, _NOT_DONE, _SERVICE_TYPE = -2, -1, 100
+#: The method that lists each pool, and the tag of its objects; then the method's last parameters.
+_UNPAGED = {
+    "host": ("hostpool.info", "HOST"),
+    "datastore": ("datastorepool.info", "DATASTORE"),
+    "user": ("userpool.info", "USER"),
+    "group": ("grouppool.info", "GROUP"),
+}
+_PAGED = {
+    "network": ("vnpool.info", "VNET", ()),
+    "VM": ("vmpool.infoextended", "VM", (_NOT_DONE,)),
+    "service": ("documentpool.info", "DOCUMENT", (_SERVICE_TYPE,)),
+}
 
 
 def read_pool(api: OneZone, endpoint: str, pool: Pool) -> Iterator[Element]:
     """Yield all objects of a pool, without terminated VMs. Each is valid only until the next."""
-    match pool:
-        case "host":
-            return _read_whole(api, endpoint, "hostpool.info", "HOST")
-        case "datastore":
-            return _read_whole(api, endpoint, "datastorepool.info", "DATASTORE")
-        case "user":
-            return _read_whole(api, endpoint, "userpool.info", "USER")
-        case "group":
-            return _read_whole(api, endpoint, "grouppool.info", "GROUP")
-        case "service":
-            return _read_pages(api, endpoint, "documentpool.info", "DOCUMENT", _SERVICE_TYPE)
-        case "network":
-            return _read_pages(api, endpoint, "vnpool.info", "VNET")
-        case "VM":
-            return _read_pages(api, endpoint, "vmpool.infoextended", "VM", _NOT_DONE)
+    if pool in _UNPAGED:
+        return _read_whole(api, endpoint, *_UNPAGED[pool])
+    method, tag, filters = _PAGED[pool]
+    return _read_pages(api, endpoint, method, tag, *filters)
 
 
 def _read_whole(api: OneZone, endpoint: str, method: str, tag: str) -> Iterator[Element]:

@@ -41,6 +41,8 @@ def test_the_cloud_on_ceph(estate: CephEstate, administrator: Administrator):
     warnings = json.loads(plan.out)["warnings"]
     assert [text for text in warnings if re.search("VM template|spelling", text)] == []
     rows = json.loads(doctor.out)["rows"]
-    # This cloud has users in LDAP.
+    # This cloud has users in LDAP, and a service whose VMs have tokens.
     faults = [row for row in rows if row["check"] == "known-faults" and row["verdict"] != "ok"]
-    assert [row for row in faults if "LDAP password" not in row["what"]] == []
+    assert [
+        row for row in faults if not re.search("LDAP password|service scale", row["what"])
+    ] == []
