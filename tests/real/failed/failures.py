@@ -4,7 +4,6 @@ import json
 
 from tests.e2e.running import wait_until
 from tests.real.cloud import TIMEOUT_S
-from tests.real.hand_built import SHARED
 from tests.real.in_use.gates import Gates
 from tests.real.in_use.operations import IMAGE_ERROR, new_name, state_of
 from tests.real.in_use.site import BACKUPS, IMAGES, PUBLIC, SERVICE_TYPE, SYSTEM
@@ -15,9 +14,8 @@ HOST_ERROR, FAILED_DEPLOYING = "3", 7
 
 def fail_other_objects(site: FileSite, host_number: int) -> None:
     """An image, a host, a service and a backup job. The host has an unused address of the lab."""
-    path = f"NAME = {new_name('broken')}\nPATH = {SHARED}/failing.qcow2"
-    site.estate.sh(site.estate.hypervisor, f"install -m 0 /bin/true {SHARED}/failing.qcow2")
-    image = site.call("image.allocate", f"{path}\nSIZE = 1", IMAGES, True)
+    blank = f"NAME = {new_name('broken')}\nTYPE = DATABLOCK\nSIZE = 1\nFORMAT = raw\nFS = unknown"
+    image = site.call("image.allocate", blank, IMAGES, True)
     host = site.call("host.allocate", f"{site.estate.net}.{host_number}", "qemu", "qemu", -1)
     service, job = _start_failing_service(site), _start_failing_job(site)
     for what, has_failed in {
@@ -44,8 +42,9 @@ def _start_failing_service(site: FileSite) -> int:
     site.call("template.chmod", number := site.call("template.allocate", machine), *PUBLIC, False)
     is_old = site.call("system.version").startswith("6.")
     role = {"vm_template": number} if is_old else {"template_id": number, "type": "vm"}
+    roles = [{"name": "a", "cardinality": 1, **role}]
     site.wait_for_flow()
-    site.ask_flow("POST", "/service_template", {"name": name, "roles": [{"name": "a", **role}]})
+    site.ask_flow("POST", "/service_template", {"name": name, "roles": roles})
     path = f"/service_template/{site.find('document', name, SERVICE_TYPE + 1)}/action"
     started = site.ask_flow("POST", path, {"action": {"perform": "instantiate", "params": {}}})
     return int(started.json()["DOCUMENT"]["ID"])
