@@ -7,6 +7,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from tests.fakes.examiner import sound
 from tests.unit.adoption.test_draft import found, printed
 
 from onebaton import main
@@ -14,6 +15,9 @@ from onebaton.adoption.assessed import DIRECTORY
 from onebaton.adoption.option_names import name_options, naming_options
 from onebaton.config.load import load
 from onebaton.errors import OnebatonError, UnavailableError
+from onebaton.health.check import CloudInputs
+from onebaton.health.doctor import judge_cloud
+from onebaton.model.survey import CloudSurvey
 from onebaton.report.console import PlainReporter
 from onebaton.report.phases import PhaseReporter
 from onebaton.usecases import assess
@@ -84,11 +88,16 @@ def test_a_remedy_can_be_followed_without_the_file(remedy: str, reworded: str):
         ({}, []),
         ({"database_server": "8.0.40 (MySQL Community Server)"}, ["database"]),
         ({"charset": ""}, ["database"]),
-        ({"topology_remote": "db:3306", "charset": ""}, []),
+        ({"topology_remote": "db:3306", "charset": ""}, ["topology-remote"]),
+        ({"topology_replicated": "Galera"}, ["topology-replicated"]),
     ],
 )
 def test_a_database_that_only_assess_can_read_is_a_problem_in_the_report(seen, obstacles):
-    findings = [*assess._find_obstacles(found(Path.cwd(), printed(**seen)))]
+    zone = found(Path.cwd(), printed(**seen))
+    examiner = SimpleNamespace(examine=lambda _hosts: {zone.host.name: sound()})
+    examinations = assess._examine_servers(SimpleNamespace(examiner=examiner), zone)
+    judged = judge_cloud(CloudInputs("6.10.0", "7.4.0", examinations, CloudSurvey(), None))
+    findings = [*assess._find_obstacles(zone), *(finding for _, finding in judged)]
     assert [finding.id for finding in findings if finding.blocks] == obstacles
 
 
