@@ -4,13 +4,15 @@
 # the id and the reason.
 #
 # The copy is that of `onehost sync`, which hides rsync's errors and restarts no agent.
+# The agent is stopped first: a probe that the copy deletes under it fails, and oned then sets the
+# host's VMs to UNKNOWN. After a failed copy, oned starts the silent agent again by itself.
 : "${monitored_at?}" "${timeout_s:?}"
 source ../node/drivers/agents.sh
 
 # update ID DRIVER HOST
 update() {
   local output since
-  if ! output=$(copy_drivers "$timeout_s" "$3" 2>&1); then
+  if ! output=$({ stop_agent "$timeout_s" "$@" && copy_drivers "$timeout_s" "$3"; } 2>&1); then
     output="its drivers were not copied: ${output:-rsync timed out}"
   elif ! output=$(remove_newer_rules "$timeout_s" "$3" 2>&1); then
     output="a newer release's firewall rules were not removed: ${output:-it timed out}"

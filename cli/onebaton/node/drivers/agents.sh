@@ -61,16 +61,29 @@ configure_agents() {
     element DATASTORE_LOCATION "$(setting DATASTORE_LOCATION /var/lib/one//datastores)")"
 }
 
+# match_agent ID DRIVER: print pgrep's arguments for a host's agent, quoted for a remote shell.
+# OpenNebula's script ends only an agent that was started for the host's present name.
+match_agent() {
+  local pattern="^[^ ]*ruby [^ ]*/monitord-client[.]rb $2 $1 "
+  printf '%s' "-f ${pattern@Q}"
+}
+
+# stop_agent SECONDS ID DRIVER HOST
+stop_agent() {
+  as_oneadmin "$1" ssh -n "${ssh_options[@]}" -- "$4" "pkill -KILL $(match_agent "$2" "$3") || true"
+}
+
 # restart_agent SECONDS ID DRIVER HOST
-# OpenNebula's script ends only an agent that was started for the host's present name. The pause makes
-# the new agent's first report later than this second. A user's operation can end an agent during its
-# start, which the script does not notice (docs/opennebula.md, "Hypervisors"); it is then started again.
+# The pause makes the new agent's first report later than this second. A user's operation can end an
+# agent during its start, which OpenNebula's script does not notice (docs/opennebula.md, "Hypervisors");
+# it is then started again.
 restart_agent() {
-  local agent="^[^ ]*ruby [^ ]*/monitord-client[.]rb $3 $2 " start
+  local agent start
+  agent=$(match_agent "$2" "$3")
   start=$(printf '%q ' "$drivers/im/run_monitord_client" "$3" "$2" "$4")
   as_oneadmin "$1" ssh "${ssh_options[@]}" -- "$4" "settings=\$(cat); for _ in 1 2 3; do
-      pkill -KILL -f ${agent@Q}; sleep 1; printf '%s\\n' \"\$settings\" | $start || exit
-      if pgrep -f ${agent@Q} >/dev/null; then break; fi
+      pkill -KILL $agent; sleep 1; printf '%s\\n' \"\$settings\" | $start || exit
+      if pgrep $agent >/dev/null; then break; fi
     done" \
     <<< "<MONITOR_CONFIGURATION>$agent_settings<HOST_ID>$2</HOST_ID></MONITOR_CONFIGURATION>"
 }
