@@ -86,8 +86,11 @@ def assess(access: Access, release: Release, *, plain: bool | None) -> Assessmen
                 "examining the servers and hypervisors, and the known faults", "read-only"
             )
             findings = [*production.unequal, *_find_obstacles(found)]
-            findings += (one for _, one in judge_cloud(_read_cloud(context, access, found)))
-            rows += [_describe(one) for one in findings if one.verdict is not Verdict.OK]
+            rows += [
+                _describe(one, one.blocks) for one in findings if one.verdict is not Verdict.OK
+            ]
+            judged = judge_cloud(_read_cloud(context, access, found))
+            rows += [_describe(one, check.is_blocking(one)) for check, one in judged]
     return AssessmentView(
         zone_name=found.zone.name,
         from_version=found.machine.version,
@@ -215,9 +218,9 @@ def _examine_servers(context: Context, found: ZoneMachines) -> dict[str, Examina
     return examinations
 
 
-def _describe(found: Finding) -> AssessmentRow:
+def _describe(found: Finding, blocks: bool) -> AssessmentRow:
     what = found.what or f"{', '.join(found.subjects)} could not be checked"
-    return AssessmentRow(found.loss or found.id, found.blocks, what, found.evidence, found.remedy)
+    return AssessmentRow(found.loss or found.id, blocks, what, found.evidence, found.remedy)
 
 
 def _describe_refusal(error: OnebatonError) -> AssessmentRow:
