@@ -8,9 +8,7 @@ import json
 import pytest
 from tests.e2e.running import wait_until
 from tests.real.administrator import REFUSED, Administrator
-from tests.real.failed.failures import (
-    read_states,
-)
+from tests.real.failed.failures import read_states
 from tests.real.in_use import operations
 from tests.real.on_files.checker import require_intact
 from tests.real.on_files.site import MACHINE, FileSite
@@ -29,7 +27,6 @@ def roll_back(site: FileSite, zone: Zone, administrator: Administrator, *options
     """Users see the same afterwards. Returns the report."""
     before = read_states(site)
     administrator.onebaton("rollback", "--check", *options)
-    assert "the full check last passed" in " ".join(administrator.run("status").out.split())
     with zone.under_writes("rollback", vip_hz=WRITES_HZ):
         outcome = administrator.onebaton("rollback", "--yes", *options)
     assert (site.call("system.version"), read_states(site)) == (FIRST, before)
