@@ -184,6 +184,7 @@ class EffectRow:
 
     :param id: the value of ``--accept-loss`` that accepts it.
     :param is_failure: an action would fail; otherwise its result would differ.
+    :param is_warning: it never refuses a rollout.
     """
 
     id: str
@@ -192,6 +193,7 @@ class EffectRow:
     remedy: str
     count: int
     is_failure: bool
+    is_warning: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -203,6 +205,7 @@ class WorkloadsView:
     :param tried: a digest of each group of equal objects, and of both configurations.
     :param is_upgrade: the two releases differ.
     :param overlay: the digest of the files of ``configuration.directory`` that the new node had.
+    :param clients: what the scripts and tools that call this cloud have to change.
     """
 
     objects: tuple[tuple[str, int], ...] = ()
@@ -212,6 +215,7 @@ class WorkloadsView:
     tried: tuple[str, ...] = ()
     is_upgrade: bool = False
     overlay: str = ""
+    clients: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,12 +10,16 @@ from xml.etree import ElementTree
 from onebaton.concurrency.waiting import Pending
 from onebaton.errors import DeadlineError, OnebatonError, StepFailedError, UnavailableError
 from onebaton.rollout.steps.step import StepContext
+from onebaton.util.lists import name_some
 from onebaton.zone.api import OneZone, lcm_state_name, vm_state_name
 
 #: STATE and LCM_STATE of a VM.
 RUNNING, UNDEPLOYED, DONE = (3, 3), (9, 0), (6, 0)
-#: How many states a canary waits for.
-_WAITS = 4
+_ACTIVE, _PENDING = 3, "1"
+#: In multiples of its timeout: how long a canary waits behind other VMs, and how long it can live.
+_TURNS, _WAITS = 12, 16
+#: How often a pending canary looks for VMs that hold the scheduler up.
+_LOOK_S = 15.0
 #: Of ``one.vm.recover``.
 _DELETE = 3
 #: Filters of pools: objects of all users, or of the caller; then the whole range of ids.
@@ -40,11 +44,53 @@ class Canary:
         # A younger one may be another run's.
         self.remove_older(self.ctx.clock.now() - _WAITS * self.timeout_s)
         with self._create(is_held=False) as vm:
+            self._wait_for_turn(vm)
             self._wait(vm, "deploy", RUNNING)
             # A canary's guest may not know how to shut down.
             self._perform(vm, "undeploy-hard", UNDEPLOYED)
             self._resume(vm)
             self._perform(vm, "terminate-hard", DONE)
+
+    def _wait_for_turn(self, vm: int) -> None:
+        """Wait while the scheduler is busy with other VMs. That time is not the canary's.
+
+        From 7.0 on, ``oned`` places no VM until those of its last plan run, or ACTION_TIMEOUT has
+        passed (docs/opennebula.md, "The scheduler").
+        """
+        look_at, others = self.ctx.clock.monotonic() + _LOOK_S, "the scheduler"
+
+        def poll() -> bool | Pending:
+            nonlocal look_at, others
+            info = self._read("vm.info", vm)
+            if info.findtext("STATE") != _PENDING or info.findtext("USER_TEMPLATE/SCHED_MESSAGE"):
+                return True
+            if self.ctx.clock.monotonic() >= look_at:
+                if not (others := name_some(self._list_starting(), 3)):
+                    return True
+                look_at = self.ctx.clock.monotonic() + _LOOK_S
+            return Pending(f"waiting for {others}")
+
+        try:
+            what = f"the turn of the canary VM {vm}"
+            self.ctx.wait_for(what, poll, timeout_s=_TURNS * self.timeout_s, interval_s=0.5)
+        except DeadlineError:
+            raise StepFailedError(
+                f"VM {vm} was not placed within {_TURNS * self.timeout_s:g} s, because it was "
+                f"waiting for {others}: see ACTION_TIMEOUT in oned.conf"
+            ) from None
+
+    def _list_starting(self) -> list[str]:
+        """The VMs that are on their way to a host."""
+        states = {
+            vm.findtext("ID"): lcm_state_name(int(vm.findtext("LCM_STATE", "0")))
+            for vm in self._read("vmpool.info", *_ALL, _ACTIVE)
+        }
+        return [
+            f"VM {number} ({state})"
+            for number, state in states.items()
+            if state.startswith(("PROLOG", "BOOT", "SAVE_MIGRATE", "MIGRATE"))
+            if not state.endswith("FAILURE")
+        ]
 
     def _perform(self, vm: int, action: str, result: tuple[int, int]) -> None:
         self._call("vm.action", action, vm)

@@ -26,6 +26,22 @@ def known_faults(case: CloudInputs) -> Iterator[Finding]:
         yield seen(f"tested for {plural(len(case.faults), 'fault')} that the running release lacks")
 
 
+def list_client_changes(case: CloudInputs) -> dict[str, str]:
+    """A line for each fault that concerns this cloud's clients, by the id of the fault's finding.
+
+    A fault without ``affects`` has a line for any cloud, because no cloud shows whether it matters.
+    """
+    lines = {}
+    for impact in (one for one in case.faults or () if one.fault.for_clients):
+        fault = impact.fault
+        if impact.affected:
+            found = _describe_affected(impact, case.target)
+            lines[fault.loss] = f"{fault.effect} ({found.evidence}). {found.remedy}"
+        elif not fault.affects:
+            lines[fault.loss] = f"{fault.effect}. {fault.remedy}"
+    return lines
+
+
 def judge_faults(
     impacts: Iterable[Impact], target: str, *, accepted: Collection[str] = ()
 ) -> Iterator[Finding]:

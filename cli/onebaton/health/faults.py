@@ -61,10 +61,11 @@ class Fault:
     remedy: str
     source: str
     verified: str
-    affects: tuple[Selector, ...]
+    affects: tuple[Selector, ...] = ()
     provided: tuple[Precondition, ...] = ()
     fixed: str | None = None
     backported: str | None = None
+    for_clients: bool = False
 
     @property
     def loss(self) -> str:

@@ -2,7 +2,7 @@
 
 from onebaton.health.coverage import list_unchecked
 from onebaton.report.parts import Line, Parts
-from onebaton.report.rehearsal import describe_tried, list_lines
+from onebaton.report.rehearsal import FOR_CLIENTS, NOT_COVERED, describe_tried, list_lines
 from onebaton.util.plural import plural
 from onebaton.views import AssessmentView
 
@@ -19,9 +19,11 @@ def describe_assessment(view: AssessmentView) -> Parts:
         yield Line(f"{kind}: {row.what}", colour, "", "  ")
         yield Line(row.evidence, "", "  ", "  ")
         yield Line(row.remedy, "", "  → ", "    ")
-    if view.workloads.not_covered:
-        yield ""
-        yield from list_lines("not covered by the trials", view.workloads.not_covered)
+    trials = view.workloads
+    for head, lines in ((FOR_CLIENTS, trials.clients), (NOT_COVERED, trials.not_covered)):
+        if lines:
+            yield ""
+            yield from list_lines(head, lines)
     yield ""
     yield from list_unchecked("doctor")
     yield "production is unchanged; to prepare the upgrade: `onebaton adopt`"

@@ -15,8 +15,10 @@ from onebaton.report.parts import (
 )
 from onebaton.util.plural import plural
 from onebaton.views import DetailNote, RehearsalView, WorkloadsView
+from onebaton.workloads.findings import describe_effect
 
 NAMED_POOLS = 5
+FOR_CLIENTS, NOT_COVERED = "what clients have to change", "not covered by the trials"
 
 
 def describe_rehearsal(view: RehearsalView, *, verbose: bool) -> Parts:
@@ -105,10 +107,11 @@ def _migrated(view: RehearsalView) -> Parts:
 def _findings(view: RehearsalView) -> Parts:
     removed = [f"{row} is {row.change}" for row in view.removed]
     trials = view.workloads or WorkloadsView()
-    effects = [f"{row.what}: {row.evidence}" for row in trials.effects]
+    effects = [describe_effect(row) for row in trials.effects]
     not_refused = [one for one in effects if not any(r.startswith(one) for r in view.refusals)]
     yield from list_lines("with the new nodes", not_refused)
-    yield from list_lines("not covered by the trials", trials.not_covered)
+    yield from list_lines(FOR_CLIENTS, trials.clients)
+    yield from list_lines(NOT_COVERED, trials.not_covered)
     yield from list_lines("warnings of the migration", view.warnings)
     yield from list_lines("OpenNebula will no longer manage these", removed)
     yield from list_lines(

@@ -16,6 +16,7 @@ from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError
 from onebaton.health.check import CloudInputs
 from onebaton.health.doctor import judge_cloud
+from onebaton.health.fault_checks import list_client_changes
 from onebaton.health.fault_search import search_faults
 from onebaton.model.facts import Examination, Unknown
 from onebaton.model.finding import Finding, Verdict
@@ -89,15 +90,20 @@ def assess(access: Access, release: Release, *, plain: bool | None) -> Assessmen
             rows += [
                 _describe(one, one.blocks) for one in findings if one.verdict is not Verdict.OK
             ]
-            judged = judge_cloud(_read_cloud(context, access, found))
-            rows += [_describe(one, check.is_blocking(one)) for check, one in judged]
+            cloud = _read_cloud(context, access, found)
+            for_clients = list_client_changes(cloud)
+            rows += [
+                _describe(one, check.is_blocking(one))
+                for check, one in judge_cloud(cloud)
+                if one.id not in for_clients
+            ]
     return AssessmentView(
         zone_name=found.zone.name,
         from_version=found.machine.version,
         to_version=image.version,
         blocked=any(row.blocks for row in rows),
         rows=tuple(sorted(rows, key=lambda row: not row.blocks)),
-        workloads=replace(trials, tried=()),
+        workloads=replace(trials, tried=(), clients=(*trials.clients, *for_clients.values())),
     )
 
 
@@ -236,4 +242,4 @@ def _describe_effect(row: EffectRow, defaults: Sequence[hardware.NewDefault]) ->
                 f"{default.key} from /{hardware.FILE} before any VM boots."
             )
             return AssessmentRow(row.id, False, row.what, row.evidence, remedy)
-    return AssessmentRow(row.id, True, row.what, row.evidence, row.remedy)
+    return AssessmentRow(row.id, not row.is_warning, row.what, row.evidence, row.remedy)

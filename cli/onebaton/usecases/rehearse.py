@@ -8,13 +8,13 @@ from onebaton.context import Context
 from onebaton.cutover.rehearse import Rehearsal, key_of, save_rehearsal
 from onebaton.definition.records import digest_overlay
 from onebaton.errors import OnebatonError, RefusedError, UsageError
+from onebaton.health.check import CloudInputs
 from onebaton.health.doctor import judge_cloud
+from onebaton.health.fault_checks import list_client_changes
 from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.model.losses import offer_losses
 from onebaton.model.node import ClonePhase, SshTarget
-from onebaton.model.world import World
 from onebaton.node.cutover.isolation import pack_isolation
-from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.steps.step import Stopwatch
 from onebaton.usecases.change import begin_change, make_step_context, name_run
 from onebaton.usecases.clones import create_clone, remove_clone
@@ -60,7 +60,9 @@ def _migrate(context: Context, *, keep: bool) -> RehearsalView:
         ctx, retry = make_step_context(context), change.resume_command
         world = observe(context)
         desired = change.target.choose(world)
-        later_refusals = _check_cloud(context, desired, world, retry)
+        context.reporter.progress("examining the servers and the cloud")
+        cloud = collect_cloud_inputs(context, desired, world)
+        later_refusals = _check_cloud(context, cloud, retry)
         check_against_image(context, desired.image)
         context.platform.isolate_new_nodes(pack_isolation(context.config))
         rehearsal = Rehearsal(
@@ -71,7 +73,7 @@ def _migrate(context: Context, *, keep: bool) -> RehearsalView:
             Stopwatch(ctx),
             isolate=partial(_isolate, context),
             revision=change.target.compare(world).for_rehearsal,
-            try_workloads=partial(_try_workloads, context),
+            try_workloads=partial(_try_workloads, context, cloud),
             compare_files=partial(_compare_files, context),
         )
         view = rehearsal.run(accepted=context.accepted.tables, keep=keep)
@@ -83,12 +85,16 @@ def _isolate(context: Context, node: SshTarget, server: SshTarget) -> None:
     context.jobs.stop(node, server)
 
 
-def _try_workloads(context: Context, server: SshTarget, node: SshTarget) -> WorkloadsView | None:
+def _try_workloads(
+    context: Context, cloud: CloudInputs, server: SshTarget, node: SshTarget
+) -> WorkloadsView | None:
     """A clone's hosts are simulated, so its VMs have no definitions to compare."""
     if context.config.clone is not None:
         return None
     trials = context.try_workloads(server, node, context.config.database.name, ())
-    return replace(trials, overlay=digest_overlay(context.definitions.wanted.overlay))
+    overlay = digest_overlay(context.definitions.wanted.overlay)
+    clients = (*trials.clients, *list_client_changes(cloud).values())
+    return replace(trials, overlay=overlay, clients=clients)
 
 
 def _compare_files(context: Context, leader: SshTarget, node: SshTarget) -> list[Finding]:
@@ -102,11 +108,9 @@ def _compare_files(context: Context, leader: SshTarget, node: SshTarget) -> list
     ]
 
 
-def _check_cloud(context: Context, desired: DesiredState, world: World, retry: str) -> list[str]:
+def _check_cloud(context: Context, cloud: CloudInputs, retry: str) -> list[str]:
     """Refuse what would make the rehearsal fail, and describe what will only refuse the rollout."""
-    context.reporter.progress("examining the servers and the cloud")
-    results = judge_cloud(collect_cloud_inputs(context, desired, world))
-    blockers = [(check, found) for check, found in results if found.blocks]
+    blockers = [(check, found) for check, found in judge_cloud(cloud) if found.blocks]
     fatal = [found for check, found in blockers if check.stops_rehearsal]
     refuse_if_any(context.config.zone.name, fatal, retry_command=retry)
     return [

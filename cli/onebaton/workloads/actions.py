@@ -46,15 +46,19 @@ def _boot(cloud: Cloud, sample: Sample) -> Iterator[Element]:
     yield from boot(cloud, sample.id, sample.owner)
 
 
-def _instantiate_vm(cloud: Cloud, sample: Sample) -> Iterator[Element]:
+def instantiate_vm(cloud: Cloud, sample: Sample, *, is_held: bool) -> int:
+    """Create a VM from a template, and return its id."""
     owner = sample.owner
-    if cloud.read("template", sample.id).findtext("TEMPLATE/VROUTER", "").upper() == "YES":
-        router = cloud.call("vrouter.allocate", "NAME = onebaton-trial", user=owner)
-        cloud.call("vrouter.instantiate", router, 1, sample.id, "", False, "", user=owner)
-        vm_id = int(cloud.read("vrouter", router).findtext("VMS/ID", "-1"))
-    else:
-        vm_id = cloud.call("template.instantiate", sample.id, "", False, "", False, user=owner)
-    yield from boot(cloud, vm_id, owner)
+    if cloud.read("template", sample.id).findtext("TEMPLATE/VROUTER", "").upper() != "YES":
+        vm_id = cloud.call("template.instantiate", sample.id, "", is_held, "", False, user=owner)
+        return int(vm_id)
+    router = cloud.call("vrouter.allocate", "NAME = onebaton-trial", user=owner)
+    cloud.call("vrouter.instantiate", router, 1, sample.id, "", is_held, "", user=owner)
+    return int(cloud.read("vrouter", router).findtext("VMS/ID", "-1"))
+
+
+def _instantiate_vm(cloud: Cloud, sample: Sample) -> Iterator[Element]:
+    yield from boot(cloud, instantiate_vm(cloud, sample, is_held=False), sample.owner)
 
 
 def _instantiate_network(cloud: Cloud, sample: Sample) -> Iterator[Element]:
@@ -97,10 +101,10 @@ def _reconfigure(cloud: Cloud, sample: Sample) -> Iterator[Element]:
 
 _UPDATED = tuple(pool for pool in POOLS if not pool.is_flow)
 _NOT_CREATED, _NOT_UPDATED = "fail to instantiate", "reject an update that changes nothing"
-#: In their order. Updates come last, because one that goes wrong would affect the others.
+INSTANTIATE_VM = Action("instantiate", _NOT_CREATED, (VM_TEMPLATE,), _instantiate_vm, True)
+#: The others, in their order. Updates come last: one that goes wrong would affect the others.
 ACTIONS = (
     Action("boot", "fail to boot", (VM,), _boot),
-    Action("instantiate", _NOT_CREATED, (VM_TEMPLATE,), _instantiate_vm, True),
     Action("instantiate", _NOT_CREATED, (NETWORK_TEMPLATE,), _instantiate_network, True),
     Action("deploy", "fail to deploy", (SERVICE_TEMPLATE,), services.instantiate, True),
     Action("scale", "fail to scale", (SERVICE,), services.scale, True),

@@ -35,11 +35,13 @@ class Harmless:
     new: str = "*"
     ignoring: str = "(?s).*"
     new_only: bool = False
+    call: str = "*"
 
-    def covers(self, difference: Difference, *, is_new: bool) -> bool:
+    def covers(self, difference: Difference, *, is_new: bool, call: str = "") -> bool:
         old, new = difference.old or "", difference.new or ""
         return (
             (is_new or not self.new_only)
+            and fnmatchcase(call, self.call)
             and _matches(difference.path, self.paths)
             and fnmatchcase(old, self.old)
             and fnmatchcase(new, self.new)
@@ -98,8 +100,8 @@ class Effects:
         rows = [
             EffectRow(
                 id=f"workload:{cause.id}",
-                what=f"{_count(samples)} would {cause.effect}",
-                evidence=f"{_name(samples)} ({cause.example})",
+                what=f"{count_samples(samples)} would {cause.effect}",
+                evidence=f"{name_samples(samples)} ({cause.example})",
                 remedy=cause.remedy,
                 count=sum(sample.count for sample in samples),
                 is_failure=cause.is_failure,
@@ -110,8 +112,8 @@ class Effects:
 
     def list_not_covered(self) -> tuple[str, ...]:
         return tuple(
-            f"{_count(samples)} would {cause.effect} on the old release too: "
-            f"{_name(samples)} ({cause.example})"
+            f"{count_samples(samples)} would {cause.effect} on the old release too: "
+            f"{name_samples(samples)} ({cause.example})"
             for cause, samples in self._failed_before.items()
         )
 
@@ -121,19 +123,20 @@ def _explain_failure(action: Action, error: str) -> _Cause:
     text = " ".join(re.sub(r"^\w{3} \w{3} [ \d:]+ \d{4}: |\[one\.[\w.]+\]", "", error).split())
     general = re.sub(r"\d+|'[^']*'|\"[^\"]*\"|\b[Rr]ole \S+", "", text)
     digest = hashlib.sha256(general.encode()).hexdigest()[:6]
-    example = _shorten(text, SHOWN_ERROR).removesuffix(".")
+    example = shorten(text, SHOWN_ERROR).removesuffix(".")
     return _Cause(f"{action.name}-{digest}", action.failure, example, _FAILURE_REMEDY, True)
 
 
-def _explain(differences: Iterable[Difference], action: Action) -> list[_Cause]:
-    def is_harmless(difference: Difference) -> bool:
-        return any(entry.covers(difference, is_new=action.creates_objects) for entry in HARMLESS)
+def is_harmless(difference: Difference, *, is_new: bool, call: str = "") -> bool:
+    return any(entry.covers(difference, is_new=is_new, call=call) for entry in HARMLESS)
 
-    left = [one for one in differences if not is_harmless(one)]
+
+def _explain(differences: Iterable[Difference], action: Action) -> list[_Cause]:
+    left = [one for one in differences if not is_harmless(one, is_new=action.creates_objects)]
     causes = []
     for known in KNOWN:
         if own := [one for one in left if _matches(one.path, known.paths)]:
-            causes.append(_Cause(known.id, known.effect, _show(own[0]), known.remedy))
+            causes.append(_Cause(known.id, known.effect, show_difference(own[0]), known.remedy))
             left = [one for one in left if not _matches(one.path, [*known.paths, *known.explains])]
     return [*causes, *map(_explain_unknown, left)]
 
@@ -144,21 +147,21 @@ def _explain_unknown(difference: Difference) -> _Cause:
         effect = f"get another {path.removeprefix('update/')} at the next update"
         return _Cause(path, effect, "also if that update changes nothing", _UPDATE_REMEDY)
     verb = "get" if difference.old is None else "lose" if difference.new is None else "get another"
-    return _Cause(path, f"{verb} {path}", _show(difference), _REMEDY)
+    return _Cause(path, f"{verb} {path}", show_difference(difference), _REMEDY)
 
 
 def _matches(path: str, patterns: Iterable[str]) -> bool:
     return any(fnmatchcase(path, pattern) for pattern in patterns)
 
 
-def _show(difference: Difference) -> str:
+def show_difference(difference: Difference) -> str:
     if _PRIVATE.search(f"{difference.path} {difference.old} {difference.new}"):
         return "the values are not shown"
     values = (difference.old, difference.new)
-    return " → ".join("not set" if one is None else _shorten(one, SHOWN_VALUE) for one in values)
+    return " → ".join("not set" if one is None else shorten(one, SHOWN_VALUE) for one in values)
 
 
-def _shorten(text: str, length: int) -> str:
+def shorten(text: str, length: int) -> str:
     text = " ".join(text.split()) or "empty"
     return text if len(text) <= length else f"{text[: length - 1]}…"
 
@@ -170,12 +173,12 @@ def count_objects(samples: Iterable[Sample]) -> Counter[str]:
     return counts
 
 
-def _count(samples: Iterable[Sample]) -> str:
+def count_samples(samples: Iterable[Sample]) -> str:
     *first, last = (plural(count, noun) for noun, count in count_objects(samples).items())
     return f"{', '.join(first)} and {last}" if first else last
 
 
-def _name(samples: Iterable[Sample]) -> str:
+def name_samples(samples: Iterable[Sample]) -> str:
     """One object of each sample comes before the second of any."""
     samples = [*samples]
     names = [s.names[place] for place in range(NAMED) for s in samples if place < len(s.names)]

@@ -14,12 +14,18 @@ def list_refusals(trials: WorkloadsView, accepted: Collection[str]) -> list[Find
 
 def list_warnings(trials: WorkloadsView, accepted: Collection[str]) -> list[str]:
     shown = (row for row in trials.effects if not _blocks(trials, row, accepted))
-    return [f"{row.what}: {row.evidence}" for row in shown]
+    return [describe_effect(row) for row in shown]
+
+
+def describe_effect(row: EffectRow) -> str:
+    """A warning has its remedy. That of any other effect is shown when it refuses the rollout."""
+    return f"{row.what}: {row.evidence}" + f". {row.remedy}" * row.is_warning
 
 
 def _blocks(trials: WorkloadsView, row: EffectRow, accepted: Collection[str]) -> bool:
     """Without an upgrade, another result is the purpose of a change. A failure never is."""
-    return (row.is_failure or trials.is_upgrade) and not is_accepted(row.id, accepted)
+    refuses = row.is_failure or (trials.is_upgrade and not row.is_warning)
+    return refuses and not is_accepted(row.id, accepted)
 
 
 def _make_finding(row: EffectRow) -> Finding:

@@ -1,6 +1,7 @@
 """The objects that are tried, and the port through which a trial acts on one release."""
 
 from collections.abc import Mapping, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from typing import Any, Protocol
 from xml.etree.ElementTree import Element
@@ -70,11 +71,49 @@ class Sample:
 class TrialError(Exception):
     """OpenNebula has refused an action, or has not completed it. That is a trial's result."""
 
+    def __init__(self, text: str, code: int | None = None) -> None:
+        super().__init__(text)
+        self.code = code
+
+
+#: A table, and the values of a row's primary key.
+RowKey = tuple[str, str]
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """The XML of a row before and after a trial; empty where the row does not exist."""
+
+    before: str
+    after: str
+
+
+class Journal(Protocol):
+    """The changes of a sandbox's database since the last ``keep``."""
+
+    @property
+    def table_names(self) -> set[str]: ...
+
+    def read(self) -> Mapping[RowKey, Change]: ...
+
+    def undo(self) -> None: ...
+
+    def keep(self) -> None:
+        """Make the present rows those to which ``undo`` returns."""
+
+    def find_first(self, table: str, condition: str) -> int | None:
+        """The lowest id of the rows that meet an SQL condition."""
+
 
 class Cloud(Protocol):
-    """One release in its sandbox. Without a ``user``, oneadmin acts."""
+    """One release in its sandbox. Without a ``user``, oneadmin acts.
+
+    :ivar scheduler_problem: why its scheduler cannot be tried; empty if it has none.
+    """
 
     deadline_factor: float
+    journal: Journal
+    scheduler_problem: str | None
 
     def is_running(self) -> bool: ...
 
@@ -83,6 +122,12 @@ class Cloud(Protocol):
 
     def call(self, method: str, *arguments: object, user: str = "") -> Any:  # noqa: ANN401 - by method
         """Call ``one.METHOD``; raises TrialError if that fails."""
+
+    def list_methods(self) -> set[str]:
+        """The methods that ``oned`` offers, without ``one.``."""
+
+    def scheduling(self) -> AbstractContextManager[None]:
+        """Run the scheduler during a block."""
 
     def read(self, kind: str, *arguments: object) -> Element:
         """The answer of ``one.KIND.info``."""

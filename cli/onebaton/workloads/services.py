@@ -18,7 +18,7 @@ _INPUTS = ("custom_attrs", "user_inputs")
 
 def instantiate(cloud: Cloud, sample: Sample) -> Iterator[Element]:
     """Deploy a service with its inputs' defaults; yields the first VM of each role."""
-    template = _read_body(cloud, sample.id)
+    template = read_body(cloud, sample.id)
     values = _answer_inputs(template)
     inputs = [_list_inputs(part) for part in (template, *template["roles"])]
     if any(inputs[1:]):
@@ -33,8 +33,8 @@ def instantiate(cloud: Cloud, sample: Sample) -> Iterator[Element]:
 
 def scale(cloud: Cloud, sample: Sample) -> Iterator[Element]:
     """Add a VM to each role of a service; yields these VMs."""
-    for name in [role["name"] for role in _read_body(cloud, sample.id)["roles"]]:
-        service = _read_body(cloud, sample.id)
+    for name in [role["name"] for role in read_body(cloud, sample.id)["roles"]]:
+        service = read_body(cloud, sample.id)
         role = next(role for role in service["roles"] if role["name"] == name)
         if role.get("type") == "vr":
             continue
@@ -52,7 +52,7 @@ def _request_scaling(cloud: Cloud, sample: Sample, request: Json) -> None:
         try:
             cloud.call_flow(f"POST /service/{sample.id}/scale", request, user=sample.owner)
         except TrialError:
-            if (service := _read_body(cloud, sample.id)).get("state") != _WARNING:
+            if (service := read_body(cloud, sample.id)).get("state") != _WARNING:
                 raise
             _mark_running(cloud, sample.id, service)
         else:
@@ -69,14 +69,25 @@ def _mark_running(cloud: Cloud, service_id: int, service: Json) -> None:
 
 def update_template(cloud: Cloud, sample: Sample) -> Iterator[Element]:
     """Save a service template as it is. OneFlow validates it then."""
-    body = json.dumps(_read_body(cloud, sample.id))
-    action = {"perform": "update", "params": {"template_json": body}}
-    request = f"POST /service_template/{sample.id}/action"
-    cloud.call_flow(request, {"action": action}, user=sample.owner)
+    save_template(cloud, sample, read_body(cloud, sample.id))
     yield from ()
 
 
-def _read_body(cloud: Cloud, document_id: int) -> Json:
+def save_template(cloud: Cloud, sample: Sample, body: Json) -> None:
+    action = {"perform": "update", "params": {"template_json": json.dumps(body)}}
+    request = f"POST /service_template/{sample.id}/action"
+    cloud.call_flow(request, {"action": action}, user=sample.owner)
+
+
+def have_same_vms(one: Json, other: Json) -> bool:
+    """Whether two service templates of one release add the same attributes to their roles' VMs."""
+    first, second = (
+        [role.get("template_contents") or {} for role in body["roles"]] for body in (one, other)
+    )
+    return first == second
+
+
+def read_body(cloud: Cloud, document_id: int) -> Json:
     text = cloud.read("document", document_id).findtext("TEMPLATE/BODY", "")
     try:
         body = dict(json.loads(text))
@@ -117,7 +128,7 @@ def _boot_new_vms(
     """Boot each VM that OneFlow creates, until the service runs."""
     booted: dict[int, list[Element]] = {}
     for _ in polling(cloud, "the deployment", interval_s=0.05):
-        service = _read_body(cloud, service_id)
+        service = read_body(cloud, service_id)
         if service.get("state") in (*_FAILED, _DONE):
             errors = [e["message"] for e in service.get("log", ()) if e.get("severity") == "E"]
             raise TrialError(errors[-1] if errors else "the service has failed")

@@ -169,6 +169,8 @@ class Calls:
         """
         if method == "system.multicall":
             return [[self.answer(call["methodName"], call["params"], peer)] for call in params[0]]
+        if method == "system.listMethods":
+            return [*self.methods]
         served = self.methods.get(method)
         if served is None:
             raise Fault(FAULT_NO_SUCH_METHOD, f"Method '{method}' not defined")

@@ -50,6 +50,7 @@ source known_encodings.rb
 source onedb.rb
 source floating_leases.rb
 source service_roles.rb
+source web_settings.rb
 RUBY
 begin=$(date +%s%N)
 set -m

@@ -1,11 +1,13 @@
 """Calls the ``oned`` and the OneFlow of a running sandbox, through one ssh session."""
 
 import base64
+import contextlib
 import json
 import os
+import re
 import select
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import Any
 from xml.etree.ElementTree import Element
@@ -13,7 +15,7 @@ from xml.etree.ElementTree import Element
 from onebaton.errors import DeadlineError, StepFailedError
 from onebaton.node.cutover.rpc import response_body
 from onebaton.process import Pipe
-from onebaton.workloads.model import Cloud, TrialError
+from onebaton.workloads.model import Cloud, Journal, TrialError
 from onebaton.workloads.sandbox.settings import Login, Place
 from onebaton.zone.answer_xml import parse_answer
 from onebaton.zone.api import FailedCallError, decode, encode
@@ -30,10 +32,19 @@ class Client(Cloud):
     """``pipe`` runs ``serve.sh``. Without ``has_flow``, only ``oned`` runs."""
 
     def __init__(
-        self, pipe: Pipe, place: Place, login: Login, deadline_factor: float, *, has_flow: bool
+        self,
+        pipe: Pipe,
+        place: Place,
+        login: Login,
+        journal: Journal,
+        *,
+        deadline_factor: float,
+        scheduler_problem: str | None,
+        has_flow: bool,
     ) -> None:
         self._pipe, self._place, self._login = pipe, place, login
-        self.deadline_factor = deadline_factor
+        self.journal, self.deadline_factor = journal, deadline_factor
+        self.scheduler_problem = scheduler_problem
         self._ports = {"oned": place.port}
         if has_flow:
             self._ports["OneFlow"] = place.flow_port
@@ -73,7 +84,20 @@ class Client(Cloud):
         try:
             return decode(response_body(response))[1]
         except FailedCallError as failure:
-            raise TrialError(failure.text) from None
+            raise TrialError(failure.text, failure.code) from None
+
+    def list_methods(self) -> set[str]:
+        body = encode("system.listMethods", ()).decode()
+        response = self._send(self._place.port, "POST /RPC2", body, "Content-Type: text/xml")
+        if not (methods := {*re.findall(r">one\.([\w.]+)<", response)}):
+            raise StepFailedError(f"the {self._place.name} release does not list its methods")
+        return methods
+
+    @contextlib.contextmanager
+    def scheduling(self) -> Iterator[None]:
+        self._request("schedule", "on")
+        yield
+        self._request("schedule", "off")
 
     def read(self, kind: str, *arguments: object) -> Element:
         return parse_answer(self.call(f"{kind}.info", *arguments), f"{kind}.info")

@@ -7,7 +7,7 @@ from onebaton.model.cutover import ONEDB_TIMEOUT_S
 from onebaton.model.federation import SHARED_TABLES
 from onebaton.model.node import SshTarget
 from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S, NewNodes
-from onebaton.node.database.mariadb import derive_name, identifiers, literal, sql
+from onebaton.node.database.mariadb import Names, derive_name, identifiers, literal, sql
 from onebaton.node.database.tables import Table, read_tables
 from onebaton.workloads.model import SERVICE, VM, Pool, Sample
 from onebaton.workloads.sandbox.settings import ACCOUNT, DIRECTORY, Place
@@ -19,8 +19,11 @@ _LEFT_EMPTY = (
 )
 
 
-def name_database(nodes: NewNodes, place: Place) -> str:
-    return derive_name(nodes.database.name, f"_trial{place.name}")
+def name_databases(nodes: NewNodes, place: Place) -> Names:
+    """The one that is served, and the copy and the change log of its journal."""
+    endings = (f"_trial{place.name}{ending}" for ending in ("", "kept", "changes"))
+    served, copy, change_log = (derive_name(nodes.database.name, one) for one in endings)
+    return Names(replica=served, migrated=copy, change_log=change_log, batch="")
 
 
 def copy_samples(

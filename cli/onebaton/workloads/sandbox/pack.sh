@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# Print an archive of all that this machine's oned and OneFlow need to run below another root
-# directory: programs, libraries, configuration and keys. It only reads.
+# Print an archive of all that this machine's oned, scheduler and OneFlow need to run below
+# another root directory: programs, libraries, configuration and keys. It only reads.
 #
 # Links are followed, so the archive is complete whatever they point at.
 cd / || exit
@@ -8,6 +8,7 @@ renice -n 19 $$ >/dev/null
 
 list_trees() {
   printf '%s\n' /usr/bin/oned /usr/bin/ruby /etc/one /etc/ld.so.cache /var/lib/one/.one /var/lib/one/remotes/VERSION
+  printf '%s\n' /usr/bin/mm_sched /var/lib/one/remotes/scheduler/rank/place
   # These are large, and neither program loads them.
   find /usr/lib/one/ /usr/share/one/ -mindepth 1 -maxdepth 1 -regextype posix-extended \
     ! -regex '.*/(fireedge|sunstone|prometheus|alertmanager|.*_exporter|python|context|websockify)' 2>/dev/null || true

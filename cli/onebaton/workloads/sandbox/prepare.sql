@@ -6,6 +6,9 @@ UPDATE user_pool SET body = REGEXP_REPLACE(
 -- A VM in an operation, or in an unknown state, counts as running.
 UPDATE vm_pool SET lcm_state = 3, body = REGEXP_REPLACE(body, '<LCM_STATE>\\d+<', '<LCM_STATE>3<')
   WHERE state = 3;
+-- The scheduler is to move no VM, and has not yet given a reason for any.
+UPDATE vm_pool SET body = REGEXP_REPLACE(REPLACE(body, '<RESCHED>1<', '<RESCHED>0<'),
+  '(?s)<(SCHED_MESSAGE|ERROR)>.*?</\\1>', '');
 -- So do a service and its roles. They neither scale by themselves, nor wait after they were scaled.
 UPDATE document_pool SET body = REGEXP_REPLACE(
   REGEXP_REPLACE(body, '(?-i)"state"\\W+\\d+', CONCAT('"state":', 2)),

@@ -9,7 +9,7 @@ import contextlib
 import secrets
 import shutil
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import astuple, dataclass
 from functools import partial
 
 from onebaton import shell
@@ -22,6 +22,7 @@ from onebaton.ports import Reporter
 from onebaton.workloads.model import Cloud, Sample
 from onebaton.workloads.sandbox import database
 from onebaton.workloads.sandbox.client import Client
+from onebaton.workloads.sandbox.journal import DatabaseJournal
 from onebaton.workloads.sandbox.settings import (
     ACCOUNT,
     DECISIVE,
@@ -31,6 +32,7 @@ from onebaton.workloads.sandbox.settings import (
     ONED_CONF,
     Login,
     Place,
+    find_scheduler_problem,
     make_files,
 )
 
@@ -64,11 +66,12 @@ class Sandboxes:
         return {OLD: old, NEW: new}
 
     def remove(self) -> None:
+        names = (astuple(database.name_databases(self.nodes, place)) for place in (OLD, NEW))
         script = self.nodes.script(
             "workloads/sandbox/remove.sh",
             directory=DIRECTORY,
             uids=f"{OLD.uid},{NEW.uid}",
-            databases=" ".join(database.name_database(self.nodes, one) for one in (OLD, NEW)),
+            databases=" ".join(name for own in names for name in own),
             account=ACCOUNT,
         )
         self.nodes.run(self.node, script, "removing the sandboxes", timeout_s=LONG_TIMEOUT_S)
@@ -97,7 +100,7 @@ class Sandboxes:
 
     def _create_databases(self, replica: str, samples: Sequence[Sample]) -> dict[Place, Login]:
         nodes, node, password = self.nodes, self.node, secrets.token_hex(20)
-        names = {place: database.name_database(nodes, place) for place in (OLD, NEW)}
+        names = {place: database.name_databases(nodes, place).replica for place in (OLD, NEW)}
         database.copy_samples(nodes, node, replica, names[OLD], samples)
         administrator = database.prepare(nodes, node, names[OLD], password)
         database.migrate(nodes, node, names[OLD], names[NEW])
@@ -135,5 +138,24 @@ class Sandboxes:
         script = shell.script(
             "workloads/sandbox/serve.sh", root=root, uid=uid, endpoint=place.endpoint
         )
-        with ssh.pipe(self.node, script, stdin=True, timeout_s=SESSION_TIMEOUT_S) as pipe:
-            yield Client(pipe, place, login, ssh.deadline_factor, has_flow=has_flow)
+        with (
+            self._open_journal(place) as journal,
+            ssh.pipe(self.node, script, stdin=True, timeout_s=SESSION_TIMEOUT_S) as pipe,
+        ):
+            yield Client(
+                pipe,
+                place,
+                login,
+                journal,
+                deadline_factor=ssh.deadline_factor,
+                scheduler_problem=find_scheduler_problem(own),
+                has_flow=has_flow,
+            )
+
+    @contextlib.contextmanager
+    def _open_journal(self, place: Place) -> Iterator[DatabaseJournal]:
+        nodes, names = self.nodes, database.name_databases(self.nodes, place)
+        nodes.copy_database(self.node, names.replica, names.migrated, timeout_s=LONG_TIMEOUT_S)
+        served = nodes.open_database(self.node, names.replica)
+        with served.session(timeout_s=SESSION_TIMEOUT_S) as session:
+            yield DatabaseJournal.begin(session, names)

@@ -1,7 +1,8 @@
 """The configuration of a sandbox: a front-end's own, with other ports and simulated drivers."""
 
 import hashlib
-from collections.abc import Iterator
+import re
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from onebaton import shell
@@ -14,11 +15,13 @@ DIRECTORY = "/var/lib/onebaton/trial"
 ACCOUNT = "onebaton_trial"
 ONED_CONF, FLOW_CONF = "etc/one/oned.conf", "etc/one/oneflow-server.conf"
 VERSION = "var/lib/one/remotes/VERSION"
-#: The files and directories that decide what ``oned`` and OneFlow make of an object.
-DECISIVE = (ONED_CONF, FLOW_CONF, "etc/one/vmm_exec", VERSION)
+#: Of the scheduler before 7.0.
+_SCHED_CONF = "etc/one/sched.conf"
+#: The files and directories that decide what ``oned``, its scheduler and OneFlow make of an object.
+DECISIVE = (ONED_CONF, FLOW_CONF, "etc/one/vmm_exec", _SCHED_CONF, "etc/one/schedulers", VERSION)
 
 _DRIVERS = "usr/local/lib/onebaton"
-#: The drivers that report success. All others answer nothing: monitoring, hooks, the scheduler.
+#: The drivers that report success. All others answer nothing: monitoring, hooks, marketplaces.
 _ANSWERING = {
     "VM_MAD": "one_vmm_exec",
     "TM_MAD": "one_tm",
@@ -28,6 +31,8 @@ _ANSWERING = {
 }
 #: The statements that belong to one server, and not to the cloud.
 _REPLACED = (*oned_conf.MANAGED, "HOSTNAME", "LOG", "GRPC_PORT", "GRPC_LISTEN_ADDRESS")
+#: From 7.0 on: a VM is placed at once, and not at the end of a window.
+_SCHEDULING = {"SCHED_MAX_WND_LENGTH": "1", "SCHED_MAX_WND_TIME": "0"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,10 +89,45 @@ def make_files(own: Files, place: Place, login: Login) -> Files:
     }
     if FLOW_CONF in own:
         texts[FLOW_CONF] = _make_flow_conf(own[FLOW_CONF].text, place)
+    if _SCHED_CONF in own:
+        texts[_SCHED_CONF] = _make_sched_conf(own[_SCHED_CONF].text, place)
     files = {name: File(b"").with_text(text) for name, text in texts.items()}
     for program in (*_ANSWERING.values(), "silent"):
         files[f"{_DRIVERS}/{program}"] = File(simulator, 0o755)
+    scheduler = f"#!/usr/bin/ruby\n{shell.text_of('workloads/sandbox/scheduler.rb')}".encode()
+    files[f"{_DRIVERS}/scheduler"] = File(scheduler, 0o755)
     return files
+
+
+def find_scheduler_problem(own: Files) -> str | None:
+    """Why a front-end's scheduler cannot run in a sandbox; empty if the front-end has none."""
+    driver = oned_conf.find(oned_conf.parse(own[ONED_CONF].text, file="oned.conf"), "SCHED_MAD")
+    if driver is None:
+        return None if _SCHED_CONF in own else ""
+    return None if _places_by_rank(driver) else "the scheduler: only the placer rank can be tried"
+
+
+def _places_by_rank(driver: oned_conf.Statement) -> bool:
+    """The other placers need programs that a sandbox lacks."""
+    values = {key: value.text for key, value in reversed(driver.attributes)}
+    placers = re.findall(r"(?:-p|--placer)[ =]*(\S+)", values.get("ARGUMENTS", ""))
+    return values.get("EXECUTABLE") == "one_sched" and {*placers} <= {"rank"}
+
+
+def _make_sched_conf(text: str, place: Place) -> str:
+    """The scheduler looks for pending VMs without a pause."""
+    settings = {
+        "ONE_XMLRPC": f'"{place.endpoint}"',
+        "SCHED_INTERVAL": "0",
+        "LOG": '[ SYSTEM = "file", DEBUG_LEVEL = 0 ]',
+    }
+    return _replace_statements(text, settings)
+
+
+def _replace_statements(text: str, settings: Mapping[str, str]) -> str:
+    for name in settings:
+        text = oned_conf.without(text, name)
+    return text + "".join(f"\n{name} = {value}" for name, value in settings.items()) + "\n"
 
 
 def _remove_own_statements(text: str) -> str:
@@ -105,7 +145,7 @@ def _make_oned_conf(text: str, place: Place, login: Login) -> str:
     mode = "MASTER" if login.is_federated else "STANDALONE"
     federation = {"MODE": mode, "ZONE_ID": str(login.zone_id), "SERVER_ID": "-1", "MASTER_ONED": ""}
     statements = (
-        *_simulate_drivers(_remove_own_statements(text)),
+        *_simulate_drivers(_replace_statements(_remove_own_statements(text), _SCHEDULING)),
         oned_conf.format_list("DB", database),
         oned_conf.format_list("FEDERATION", federation),
         'LOG = [ SYSTEM = "file", DEBUG_LEVEL = 0 ]',
@@ -123,7 +163,10 @@ def _simulate_drivers(text: str) -> Iterator[str]:
             yield text[statement.start : statement.end]
             continue
         attributes = {key: value.text for key, value in reversed(statement.attributes)}
-        attributes["EXECUTABLE"] = f"/{_DRIVERS}/{_ANSWERING.get(statement.name, 'silent')}"
+        program = _ANSWERING.get(statement.name, "silent")
+        if statement.name == "SCHED_MAD" and _places_by_rank(statement):
+            program = "scheduler"
+        attributes["EXECUTABLE"] = f"/{_DRIVERS}/{program}"
         attributes["ARGUMENTS"] = "--at-once"
         yield oned_conf.format_list(statement.name, attributes)
 

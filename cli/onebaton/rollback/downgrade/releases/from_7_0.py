@@ -1,6 +1,6 @@
 """Undoes ``6.10.0_to_7.0.0.rb`` (docs/opennebula.md, "Back to an older release")."""
 
-from onebaton.rollback.downgrade import labels, oneflow
+from onebaton.rollback.downgrade import labels, oneflow, web_settings
 from onebaton.rollback.downgrade.step import (
     QUOTAS,
     RECONFIGURE,
@@ -56,6 +56,7 @@ STEP = Downgrade(
         (QUOTAS, _strip_cluster_quotas),
         (("document_pool",), oneflow.convert),
         (("user_pool",), labels.convert_user),
+        (("user_pool", "group_pool"), web_settings.convert),
         (_LABELLED, labels.convert_object),
     ),
     declared=(
@@ -73,6 +74,11 @@ STEP = Downgrade(
             ("user_pool", "group_pool"),
             r"TEMPLATE(/(FIREEDGE/)?LABELS.*)?",
             "labels become lists; removed ones return, and those on others' objects are lost",
+        ),
+        Declared(
+            ("user_pool", "group_pool"),
+            f"TEMPLATE/FIREEDGE(/({'|'.join(web_settings.COPIED)}))?",
+            "",
         ),
         Declared(_LABELLED, "(short_body/)?(USER_)?TEMPLATE(/LABELS)?", ""),
     ),

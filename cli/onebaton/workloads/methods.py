@@ -1,0 +1,181 @@
+"""Calls every method of the API that changes an object, on both releases, and compares them."""
+
+import itertools
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+
+from onebaton.concurrency.parallel import in_background
+from onebaton.ports import Reporter
+from onebaton.util.lists import grouped, name_some
+from onebaton.views import EffectRow
+from onebaton.workloads.calls import Call, Caller, Result, changes_objects, list_calls
+from onebaton.workloads.changes import compare_changes
+from onebaton.workloads.differences import Difference
+from onebaton.workloads.effects import NAMED, SHOWN_ERROR, is_harmless, shorten, show_difference
+from onebaton.workloads.model import POOLS, Cloud, RowKey, Sample
+
+#: The ids that each call may give out, and the samples of a kind among which one is chosen.
+IDS_PER_CALL, CANDIDATES = 100, 20
+#: A difference counts only if it shows again when both releases are given more time.
+QUIET_S, PATIENT_S = 0.02, 0.5
+_BACKUP_DATASTORE = "3"
+_REMEDY = (
+    "Check the scripts and tools that call this method. If a new default in oned.conf causes the "
+    "difference, set the former value in configuration.directory."
+)
+
+
+@dataclass(frozen=True, slots=True)
+class _Deviation:
+    """``effect`` follows "the call would".
+
+    :param is_warning: only a client could notice it, and the cloud cannot show whether one does.
+    """
+
+    effect: str
+    example: str
+    is_failure: bool = False
+    is_warning: bool = False
+
+
+@dataclass
+class MethodTrials:
+    """``samples`` are those that both releases have accepted so far. Their VMs are running.
+
+    :ivar removed: the methods that only the old release has.
+    :ivar unknown: the methods for which ``calls.toml`` has no arguments.
+    :ivar refused: the calls that the old release has refused, so only the refusals were compared.
+    """
+
+    old: Cloud
+    new: Cloud
+    samples: Sequence[Sample]
+    reporter: Reporter
+    count: int = 0
+    effects: list[EffectRow] = field(default_factory=list)
+    removed: list[str] = field(default_factory=list)
+    unknown: list[str] = field(default_factory=list)
+    refused: dict[str, str] = field(default_factory=dict)
+
+    def run(self, first_id: int) -> None:
+        chosen = _choose_samples(self.old, self.samples)
+        subjects = {kind: sample.id for kind, sample in chosen.items()} | _find_others(self.old)
+        absent = {pool.kind for pool in POOLS} - subjects.keys()
+        calls = [
+            call
+            for call in self._list_calls()
+            if call.kind not in absent and call.needed_kinds <= subjects.keys()
+        ]
+        for cloud in (self.old, self.new):
+            cloud.journal.keep()
+        ids = itertools.count(first_id, IDS_PER_CALL)
+        for number, call in enumerate(calls, start=1):
+            self.reporter.progress(
+                f"call {number} of {len(calls)} on both releases: one.{call.name}"
+            )
+            self._try(call, subjects, chosen.get(call.kind), ids)
+        self.count = len(calls)
+
+    def _list_calls(self) -> Iterator[Call]:
+        remaining = self.new.list_methods()
+        for method in sorted(self.old.list_methods()):
+            if method not in remaining:
+                self.removed.append(method)
+            elif changes_objects(method):
+                yield from (calls := list_calls(method))
+                if not calls:
+                    self.unknown.append(method)
+
+    def _try(
+        self, call: Call, subjects: Mapping[str, int], sample: Sample | None, ids: Iterator[int]
+    ) -> None:
+        """The object's owner calls. If the old release refuses that, oneadmin does."""
+
+        def call_both(user: str, quiet_s: float) -> tuple[Result, Result]:
+            caller = partial(Caller, subjects=subjects, user=user, first_id=next(ids))
+            with in_background(partial(caller(self.old, quiet_s=quiet_s).run, call)) as before:
+                after = caller(self.new, quiet_s=quiet_s).run(call)
+            return before.result(), after
+
+        user = sample.owner if sample is not None else ""
+        old, new = call_both(user, QUIET_S)
+        if old.refusal is not None and user:
+            old, new = call_both(user := "", QUIET_S)
+        if self._explain(call, old, new) is not None:
+            old, new = call_both(user, PATIENT_S)
+        if old.refusal is not None:
+            self.refused[call.name] = str(old.refusal)
+        if (found := self._explain(call, old, new)) is not None:
+            self.effects.append(_make_row(call, sample, user, found))
+
+    def _explain(self, call: Call, old: Result, new: Result) -> _Deviation | None:
+        """A table that only the new release has holds nothing that a client knows."""
+        if new.refusal is not None and old.refusal is None:
+            return _Deviation("fail", shorten(str(new.refusal), SHOWN_ERROR), is_failure=True)
+        if old.refusal is not None:
+            if new.refusal is None or old.refusal.code == new.refusal.code:
+                return None
+            codes = f"{old.refusal.code} → {new.refusal.code}"
+            return _Deviation("be refused with another code", codes, is_warning=True)
+        if type(old.answer) is not type(new.answer):
+            types = (type(one.answer).__name__ for one in (old, new))
+            return _Deviation("answer with another type", " → ".join(types), is_warning=True)
+        found = [
+            (row, difference)
+            for row, difference in compare_changes(old.changes, new.changes)
+            if row[0] in self.old.journal.table_names
+            if not is_harmless(difference, is_new=True, call=call.name)
+        ]
+        if strays := [(row, difference) for row, difference in found if row not in old.changes]:
+            return _Deviation("change another object", _list_examples(strays))
+        if found:
+            return _Deviation("have another effect", _list_examples(found), is_warning=True)
+        return None
+
+
+def _list_examples(found: Sequence[tuple[RowKey, Difference]]) -> str:
+    examples = [f"{' '.join(row)}, {one.path}: {show_difference(one)}" for row, one in found]
+    return name_some(examples, NAMED)
+
+
+def _choose_samples(cloud: Cloud, samples: Sequence[Sample]) -> dict[str, Sample]:
+    """Of each kind: an ordinary user's object if there is one, with as many parts as possible."""
+    administrator = cloud.read("user", 0).findtext("NAME")
+
+    def rank(sample: Sample) -> tuple[bool, bool, int]:
+        parts = len([*cloud.read(sample.pool.kind, sample.id).iter()])
+        is_built_in = sample.pool.kind in ("user", "group") and sample.id == 0
+        return not is_built_in, sample.owner != administrator, parts
+
+    kinds = grouped((one.pool.kind, one) for one in samples if not one.pool.is_flow)
+    return {
+        kind: max(sorted(own, key=lambda one: -one.count)[:CANDIDATES], key=rank)
+        for kind, own in kinds.items()
+    }
+
+
+def _find_others(cloud: Cloud) -> dict[str, int]:
+    """The ids of the objects that calls need, and that are no samples."""
+    found = {}
+    for name, table, condition in (
+        ("zone", "zone_pool", "TRUE"),
+        ("marketapp", "marketplaceapp_pool", "TRUE"),
+        ("backups", "datastore_pool", f"body LIKE '%<TYPE>{_BACKUP_DATASTORE}</TYPE>%'"),
+    ):
+        if (number := cloud.journal.find_first(table, condition)) is not None:
+            found[name] = number
+    return found
+
+
+def _make_row(call: Call, sample: Sample | None, user: str, found: _Deviation) -> EffectRow:
+    subject = f" for the {sample.pool.noun} {sample.names[0]}" if sample is not None else ""
+    return EffectRow(
+        id=f"workload:one.{call.name.replace(' ', '-')}",
+        what=f"the call one.{call.name} would {found.effect}",
+        evidence=f"called by {user or 'oneadmin'}{subject} ({found.example})",
+        remedy=_REMEDY,
+        count=1,
+        is_failure=found.is_failure,
+        is_warning=found.is_warning,
+    )
