@@ -13,7 +13,7 @@ from onebaton.workloads.calls import Call, Caller, Result, changes_objects, list
 from onebaton.workloads.changes import compare_changes
 from onebaton.workloads.differences import Difference
 from onebaton.workloads.effects import NAMED, SHOWN_ERROR, is_harmless, shorten, show_difference
-from onebaton.workloads.model import POOLS, Cloud, RowKey, Sample
+from onebaton.workloads.model import POOLS, Cloud, RowKey, Sample, TrialError
 
 #: The ids that each call may give out, and the samples of a kind among which one is chosen.
 IDS_PER_CALL, CANDIDATES = 100, 20
@@ -111,13 +111,8 @@ class MethodTrials:
 
     def _explain(self, call: Call, old: Result, new: Result) -> _Deviation | None:
         """A table that only the new release has holds nothing that a client knows."""
-        if new.refusal is not None and old.refusal is None:
-            return _Deviation("fail", shorten(str(new.refusal), SHOWN_ERROR), is_failure=True)
-        if old.refusal is not None:
-            if new.refusal is None or old.refusal.code == new.refusal.code:
-                return None
-            codes = f"{old.refusal.code} → {new.refusal.code}"
-            return _Deviation("be refused with another code", codes, is_warning=True)
+        if old.refusal is not None or new.refusal is not None:
+            return _compare_refusals(old.refusal, new.refusal)
         if type(old.answer) is not type(new.answer):
             types = (type(one.answer).__name__ for one in (old, new))
             return _Deviation("answer with another type", " → ".join(types), is_warning=True)
@@ -132,6 +127,14 @@ class MethodTrials:
         if found:
             return _Deviation("have another effect", _list_examples(found), is_warning=True)
         return None
+
+
+def _compare_refusals(old: TrialError | None, new: TrialError | None) -> _Deviation | None:
+    if new is None or (old is not None and old.code == new.code):
+        return None
+    if old is None:
+        return _Deviation("fail", shorten(str(new), SHOWN_ERROR), is_failure=True)
+    return _Deviation("be refused with another code", f"{old.code} → {new.code}", is_warning=True)
 
 
 def _list_examples(found: Sequence[tuple[RowKey, Difference]]) -> str:

@@ -1,9 +1,16 @@
 """The canary's calls."""
 
+import math
 from types import SimpleNamespace
 from xml.etree import ElementTree as ET
 
+import pytest
+from tests.fakes.clock import VirtualClock
+from tests.fakes.reporter import ListReporter
+
 from onebaton.cloud.canary import DONE, RUNNING, UNDEPLOYED, Canary
+from onebaton.concurrency.waiting import wait_for
+from onebaton.errors import StepFailedError
 
 VM = (
     "<VM><STATE>{}</STATE><LCM_STATE>{}</LCM_STATE><HISTORY_RECORDS><HISTORY><HID>4</HID>"
@@ -24,13 +31,62 @@ def test_the_scheduler_places_it_and_it_is_resumed_in_that_place():
         return ET.fromstring(POOLS.get(method) or VM.format(*states[len(calls) - 1]))
 
     ctx = SimpleNamespace(
-        clock=SimpleNamespace(now=float), wait_for=lambda _what, poll, **_: reached.append(poll())
+        clock=VirtualClock(), wait_for=lambda _what, poll, **_: reached.append(poll())
     )
     Canary(ctx, SimpleNamespace(request=request, read_xml=read_xml), "", "small", 1.0).run()
-    assert reached == [True] * 4
+    assert reached == [True] * 5
     assert calls == [
         ("template.instantiate", 2, Canary.name, False, "", False),
         ("vm.action", "undeploy-hard", 7),
         ("vm.deploy", 7, 4, False, 101, ""),
         ("vm.action", "terminate-hard", 7),
     ]
+
+
+class BusyCloud:
+    """The canary is pending until ``placed_s``. Another VM's disk is copied until ``copied_s``."""
+
+    def __init__(self, placed_s: float, copied_s: float) -> None:
+        self.placed_s, self.copied_s, self.clock, self.actions = (
+            placed_s,
+            copied_s,
+            VirtualClock(),
+            0,
+        )
+        self.began = self.clock.monotonic()
+
+    def request(self, _endpoint, method, *_values):
+        self.actions += method != "template.instantiate"
+        return 7
+
+    def read_xml(self, _endpoint, method, *values):
+        seconds = self.clock.monotonic() - self.began
+        if method == "vmpool.info" and values[-1] == RUNNING[0]:
+            state = 1 if seconds < self.copied_s else 3
+            return ET.fromstring(f"<P><VM><ID>4</ID><LCM_STATE>{state}</LCM_STATE></VM></P>")
+        first = RUNNING if seconds >= self.placed_s else (1, 0)
+        return ET.fromstring(
+            POOLS.get(method) or VM.format(*(first, UNDEPLOYED, RUNNING, DONE)[self.actions])
+        )
+
+    def run_canary(self) -> None:
+        def wait(what, poll, **limits):
+            return wait_for(what, poll, self.clock, ListReporter(), **limits)
+
+        Canary(SimpleNamespace(clock=self.clock, wait_for=wait), self, "", "small", 300.0).run()
+
+
+@pytest.mark.parametrize(("placed_s", "copied_s"), [(312, 420), (430, 420), (1000, 990)])
+def test_the_time_behind_another_vm_does_not_count(placed_s, copied_s):
+    cloud = BusyCloud(placed_s, copied_s)
+    cloud.run_canary()
+    assert cloud.actions == 3
+
+
+@pytest.mark.parametrize(
+    ("copied_s", "message"),
+    [(0, "timed out after 300 s: PENDING"), (math.inf, r"waiting for VM 4 \(PROLOG\)")],
+)
+def test_a_canary_that_is_never_placed_fails_with_the_cause(copied_s, message):
+    with pytest.raises(StepFailedError, match=message):
+        BusyCloud(math.inf, copied_s).run_canary()

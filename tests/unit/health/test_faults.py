@@ -11,11 +11,13 @@ from tests.cases import read_case
 from tests.fakes.cloud import FakeCloud
 
 from onebaton.errors import UnavailableError
+from onebaton.health.check import CloudInputs
 from onebaton.health.compatibility import numbers_of
 from onebaton.health.evidence import LISTED
-from onebaton.health.fault_checks import judge_faults
+from onebaton.health.fault_checks import judge_faults, list_client_changes
 from onebaton.health.fault_search import search_faults
 from onebaton.health.faults import Fault, list_faults, list_new_faults, parse_faults
+from onebaton.model.facts import Unknown
 from onebaton.model.finding import Finding, Verdict
 
 FAULTS = {fault.id: fault for fault in list_faults()}
@@ -78,7 +80,7 @@ LVM_BRIDGE = datastore(1, "fs_lvm_ssh", 100, BRIDGE_LIST="kvm1")
 DPDK = network("ovswitch", BRIDGE_TYPE="openvswitch_dpdk")
 SNAPSHOT = {"SNAPSHOT": {"SNAPSHOT_ID": 0}, "DISK": {"DRIVER": "qcow2"}}
 ACCESS_NIC = {"VN_MAD": "ovswitch", "VLAN_ID": 20}
-SCALING, GROUP = objects_of("guests-cannot-scale"), objects_of("group-views-lost")
+SCALING, SLOW = objects_of("guests-cannot-scale"), objects_of("placement-waits-for-slowest")
 KEY_HOLDER = objects_of("security-key-ignored")
 APP = "<TWO_FACTOR_AUTH_SECRET>made-up</TWO_FACTOR_AUTH_SECRET>"
 #: For each fault: the objects of clouds that it affects, and of similar ones that it does not.
@@ -125,6 +127,11 @@ EXAMPLES = {
             filtered("bridge", ("TCP", "OUTBOUND")),
         ],
     ),
+    "addresses-in-turn": ([], []),
+    "placement-waits-for-slowest": (
+        [SLOW, SLOW.replace(">ssh<", ">fs_lvm<")],
+        [SLOW.replace(">ssh<", ">ceph<"), SLOW.replace("204800", "2048")],
+    ),
     "storage-migration-loses-data": (
         [TWO_SYSTEMS + vm(**SNAPSHOT)],
         [
@@ -167,6 +174,10 @@ EXAMPLES = {
         [datastore(3, "-", BRIDGE_LIST="kvm1,kvm2")],
         [datastore(3, "-", BRIDGE_LIST="kvm1 kvm2"), datastore(3, "-")],
     ),
+    "restic-password-keeps-quotes": (
+        [xml("DATASTORE", ID=1, DS_MAD="restic")],
+        [xml("DATASTORE", ID=1, DS_MAD="rsync")],
+    ),
     "veeam-needs-onebex": ([datastore(3, "-", VEEAM_DS="yes")], [datastore(3, "-")]),
     "onegate-rejects-old-guests": ([vm(CONTEXT={"TOKEN": "YES"})], [vm(CONTEXT={"TOKEN": "NO"})]),
     "guests-cannot-scale": (
@@ -181,10 +192,6 @@ EXAMPLES = {
             re.sub(r"\[.*\]", "[]", KEY_HOLDER),
         ],
     ),
-    "groups-lose-views": (
-        [GROUP],
-        [GROUP.replace("<SUNSTONE>", f"{xml('FIREEDGE', VIEWS='cloud')}<SUNSTONE>"), KEY_HOLDER],
-    ),
     "ldap-passwords-not-decoded": ([objects_of("ldap-encoded-passwords")], [KEY_HOLDER]),
 }
 
@@ -193,9 +200,9 @@ def is_reported(fault: Fault, objects: str) -> bool:
     return fault.loss in {found.id for found in find(cloud_of(objects), target=fault.first)}
 
 
-@pytest.mark.parametrize("fault", list_faults(), ids=FAULTS)
-def test_a_condition_tells_affected_clouds_from_similar_ones(fault):
-    affected, spared = EXAMPLES[fault.id]
+@pytest.mark.parametrize("name", [fault.id for fault in list_faults() if fault.affects])
+def test_a_condition_tells_affected_clouds_from_similar_ones(name):
+    fault, (affected, spared) = FAULTS[name], EXAMPLES[name]
     assert {is_reported(fault, objects) for objects in affected} == {True}
     assert {is_reported(fault, objects) for objects in spared} == {False}
 
@@ -226,7 +233,7 @@ def test_an_entry_is_well_formed(fault):
 def test_the_manual_lists_each_fault_with_its_releases():
     page = (Path(__file__).parents[3] / "docs/health.md").read_text()
     for fault in list_faults():
-        result = "refusal" if fault.refuses else "warning"
+        result = "refusal" if fault.refuses else "warning" if fault.affects else "note"
         assert f"| `{fault.id}` | {fault.first} | {fault.fixed or 'none'} | {result} |" in page
 
 
@@ -294,13 +301,21 @@ def test_a_weaker_login_refuses_the_rollout():
     assert "1 user: keyholder (5)" in found.evidence
 
 
+def test_clients_are_told_of_this_clouds_faults_and_of_those_that_no_cloud_shows():
+    cloud = cloud_of(objects_of("ldap-encoded-passwords") + KEY_HOLDER)
+    impacts = search_faults(partial(cloud.read_pool, None), running="6.10.0", target="7.4.0")
+    lines = list_client_changes(CloudInputs("6.10.0", "7.4.0", {}, Unknown(""), impacts))
+    assert [*lines] == ["fault:addresses-in-turn", "fault:ldap-passwords-not-decoded"]
+    assert "1 user: ci-runner (5)" in lines["fault:ldap-passwords-not-decoded"]
+
+
 def test_nothing_is_read_without_a_new_fault():
     cloud = FakeCloud(objects=ACCESS_PORT)
     assert (find(cloud, running="7.4.0"), cloud.pools_read) == ([], [])
 
 
 def test_an_ordinary_cloud_has_no_finding_and_its_vms_are_not_read():
-    stores = datastore(1, "ssh") + datastore(0, "ssh", 1) + datastore(3, "-", 100)
+    stores = datastore(1, "qcow2") + datastore(0, "qcow2", 1) + datastore(3, "-", 100)
     cloud = cloud_of(stores + network("bridge") + vm(**SNAPSHOT))
     assert find(cloud) == []
     assert "VM" not in cloud.pools_read

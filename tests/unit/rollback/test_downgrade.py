@@ -214,3 +214,22 @@ def test_vnc_ports_are_kept_and_compared_by_their_numbers():
 def test_a_damaged_bitmap_is_not_converted(digits):
     with pytest.raises(ValueError, match="VNC ports"):
         convert(vnc_ports(digits))
+
+
+def group(fireedge: str = "") -> Row:
+    views = "<VIEWS>cloud</VIEWS><GROUP_ADMIN_VIEWS>groupadmin</GROUP_ADMIN_VIEWS>"
+    section = f"<FIREEDGE>{fireedge}</FIREEDGE>" * bool(fireedge)
+    return row("group_pool", f"<TEMPLATE><SUNSTONE>{views}</SUNSTONE>{section}</TEMPLATE>")
+
+
+CLOUD = "<VIEWS>cloud</VIEWS>"
+CARRIED = f"{CLOUD}<GROUP_ADMIN_VIEWS>groupadmin,cloud</GROUP_ADMIN_VIEWS>"
+EDITED = "<GROUP_ADMIN_VIEWS>groupadmin</GROUP_ADMIN_VIEWS>"
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "kept"),
+    [("", CARRIED, ""), ("", CLOUD + EDITED, EDITED), (CLOUD, CARRIED, CLOUD)],
+)
+def test_only_the_views_that_the_migration_has_copied_are_removed(old, new, kept):
+    assert [*list_differences(convert(group(new), group(old)), group(kept))] == []

@@ -5,13 +5,13 @@ from xml.etree.ElementTree import fromstring
 import pytest
 
 from onebaton.views import WorkloadsView
-from onebaton.workloads.actions import ACTIONS, Outcome
+from onebaton.workloads.actions import ACTIONS, INSTANTIATE_VM, Outcome
 from onebaton.workloads.differences import Difference, list_differences
 from onebaton.workloads.effects import HARMLESS, Effects
 from onebaton.workloads.findings import list_refusals, list_warnings
 from onebaton.workloads.model import VM, VM_TEMPLATE, Sample
 
-BOOT, INSTANTIATE = ACTIONS[:2]
+BOOT, INSTANTIATE = ACTIONS[0], INSTANTIATE_VM
 LEDGER = Sample(VM, 7, "ann", 210, ("ledger", "web-1", "web-2"), "a")
 MAIL = Sample(VM, 9, "ann", 2, ("mail", "relay"), "b")
 TEMPLATE = Sample(VM_TEMPLATE, 0, "ann", 1, ("web",), "c")

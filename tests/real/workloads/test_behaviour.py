@@ -1,0 +1,27 @@
+"""A method and the scheduler's policy are changed in the image. Both are found by their effects."""
+
+import json
+
+import pytest
+from tests.real.administrator import REFUSED, Administrator
+from tests.real.on_files.site import MACHINE, SSH_SYSTEM
+from tests.real.on_files.using import adopt_and_bake
+from tests.real.packages import LATEST
+from tests.real.workloads.site import GuestSite
+
+pytestmark = pytest.mark.timeout(1800)
+
+
+def test_both_are_reported(site: GuestSite, administrator: Administrator):
+    site.create_vm("running", SSH_SYSTEM)
+    site.call_as_user("vm.allocate", f"NAME = waiting\n{MACHINE}", True)
+    site.call_as_user("template.allocate", f"NAME = small\n{MACHINE}")
+    site.estate.image_scripts += ("change_behaviour.sh",)
+    adopt_and_bake(administrator, LATEST)
+
+    report = json.loads(administrator.onebaton("rehearse", "--json", status=REFUSED).out)
+
+    rows = {row["id"].removeprefix("workload:"): row for row in report["workloads"]["effects"]}
+    assert all(name in rows["placement"]["evidence"] for name in ("small", "waiting"))
+    assert {*rows} == {"placement", "one.cluster.adddatastore", "one.cluster.deldatastore"}
+    assert report["workloads"]["not_covered"] == []
