@@ -78,13 +78,17 @@ def _place(cloud: Cloud, vm_id: int) -> Element:
         with contextlib.suppress(TrialError):
             cloud.call("vm.action", "hold", vm_id)
         raise
-    placement = Element("placement")
-    for name, path in (
-        ("host", "HISTORY_RECORDS/HISTORY[last()]/HOSTNAME"),
-        ("datastore", "HISTORY_RECORDS/HISTORY[last()]/DS_ID"),
-        ("network", "TEMPLATE/NIC/NETWORK"),
-    ):
-        SubElement(placement, name).text = ", ".join(one.text or "" for one in vm.iterfind(path))
+    return describe_placement(vm)
+
+
+def describe_placement(vm: Element) -> Element:
+    """A host has its id too: a name that is an address would be taken for one of the VM's."""
+    placement, record = Element("placement"), "HISTORY_RECORDS/HISTORY[last()]"
+    host, number, datastore = (vm.findtext(f"{record}/{n}") for n in ("HOSTNAME", "HID", "DS_ID"))
+    networks = ", ".join(one.text or "" for one in vm.iterfind("TEMPLATE/NIC/NETWORK_ID"))
+    SubElement(placement, "host").text = f"host {number}, {host}"
+    SubElement(placement, "datastore").text = f"datastore {datastore}"
+    SubElement(placement, "networks").text = f"networks {networks}"
     return placement
 
 

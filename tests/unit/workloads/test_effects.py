@@ -10,6 +10,7 @@ from onebaton.workloads.differences import Difference, list_differences
 from onebaton.workloads.effects import HARMLESS, Effects
 from onebaton.workloads.findings import list_refusals, list_warnings
 from onebaton.workloads.model import VM, VM_TEMPLATE, Sample
+from onebaton.workloads.placement import PLACE, describe_placement
 
 BOOT, INSTANTIATE = ACTIONS[0], INSTANTIATE_VM
 LEDGER = Sample(VM, 7, "ann", 210, ("ledger", "web-1", "web-2"), "a")
@@ -143,3 +144,18 @@ def test_no_harmless_entry_covers_a_devices_loss():
         for name in ("disk", "cdrom", "interface", "hostdev")
     ]
     assert not any(entry.covers(one, is_new=True) for entry in HARMLESS for one in lost)
+
+
+def test_another_host_is_reported_also_if_hosts_are_named_by_their_addresses():
+    def place(number: int) -> Outcome:
+        history = f"<HISTORY><HID>{number}</HID><HOSTNAME>192.0.2.{number}</HOSTNAME></HISTORY>"
+        results = fromstring("<results/>")
+        vm = fromstring(f"<VM><HISTORY_RECORDS>{history}</HISTORY_RECORDS></VM>")
+        results.append(describe_placement(vm))
+        return Outcome(results)
+
+    (row,) = compare(place(1), place(2), PLACE, (TEMPLATE,))
+    assert (row.id, row.evidence) == (
+        "workload:placement",
+        "web (host 1, 192.0.2.1 → host 2, 192.0.2.2)",
+    )
