@@ -14,6 +14,8 @@ from onebaton.workloads.model import Change, Cloud, RowKey, TrialError
 
 #: For the simulated drivers. What they have not done by then is compared as it is.
 SETTLE_S = 5.0
+#: A method may answer before its work has begun. If it has changed nothing by then, it never will.
+BEGIN_S = 0.3
 #: ``$KIND`` or ``$KIND:PATH``
 _PLACEHOLDER = re.compile(r"\$([a-z]+)(?::([A-Z_/]+))?")
 _VMS_AT_REST = r"RUNNING|POWEROFF|SUSPENDED|STOPPED|UNDEPLOYED|HOLD|PENDING|DONE|UNKNOWN|\w*FAILURE"
@@ -105,8 +107,8 @@ class Caller:
             self.cloud.call("system.sql", counters, False)
             prepared: Mapping[RowKey, Change] = {}
             for preparation in call.preparations:
-                prepared = self._make(preparation)
-            changes = _subtract(self._make(call), prepared)
+                prepared = self._make(preparation, prepared)
+            changes = _subtract(self._make(call, prepared), prepared)
             result = Result(self._answers[-1], changes)
         except TrialError as refusal:
             result = Result(refusal=refusal)
@@ -116,15 +118,17 @@ class Caller:
             return Result(refusal=TrialError("OpenNebula has crashed"))
         return result
 
-    def _make(self, call: Call) -> Mapping[RowKey, Change]:
+    def _make(self, call: Call, before: Mapping[RowKey, Change]) -> Mapping[RowKey, Change]:
         arguments = [self._fill(argument, call.kind) for argument in call.arguments]
         self._answers.append(self.cloud.call(call.method, *arguments, user=self.user))
-        until = time.monotonic() + SETTLE_S * self.cloud.deadline_factor
-        changes, is_quiet = self.cloud.journal.read(), False
-        while (not is_quiet or _is_busy(changes)) and time.monotonic() < until:
+        began, factor = time.monotonic(), self.cloud.deadline_factor
+        changes = self.cloud.journal.read()
+        while (waited_s := time.monotonic() - began) < SETTLE_S * factor:
             time.sleep(self.quiet_s)
             earlier, changes = changes, self.cloud.journal.read()
-            is_quiet = changes == earlier
+            has_begun = changes != before or waited_s > BEGIN_S * factor
+            if has_begun and changes == earlier and not _is_busy(changes):
+                break
         return changes
 
     def _fill(self, argument: object, own_kind: str) -> object:

@@ -1,6 +1,7 @@
 """Calls every method of the API that changes an object, on both releases, and compares them."""
 
 import itertools
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
@@ -19,7 +20,13 @@ from onebaton.workloads.model import POOLS, Cloud, RowKey, Sample, TrialError
 IDS_PER_CALL, CANDIDATES = 100, 20
 #: A difference counts only if it shows again when both releases are given more time.
 QUIET_S, PATIENT_S = 0.02, 0.5
-_BACKUP_DATASTORE = "3"
+#: Most methods refuse these: oneadmin and its group, files and backups, and routers' templates.
+_SPECIAL = {
+    "user": ("ID", "0"),
+    "group": ("ID", "0"),
+    "image": ("TYPE", "[3-6]"),
+    "template": ("TEMPLATE/VROUTER", "(?i)yes"),
+}
 _REMEDY = (
     "Check the scripts and tools that call this method. If a new default in oned.conf causes the "
     "difference, set the former value in configuration.directory."
@@ -147,9 +154,10 @@ def _choose_samples(cloud: Cloud, samples: Sequence[Sample]) -> dict[str, Sample
     administrator = cloud.read("user", 0).findtext("NAME")
 
     def rank(sample: Sample) -> tuple[bool, bool, int]:
-        parts = len([*cloud.read(sample.pool.kind, sample.id).iter()])
-        is_built_in = sample.pool.kind in ("user", "group") and sample.id == 0
-        return not is_built_in, sample.owner != administrator, parts
+        element = cloud.read(sample.pool.kind, sample.id)
+        path, pattern = _SPECIAL.get(sample.pool.kind, ("ID", ""))
+        is_special = re.fullmatch(pattern, element.findtext(path, "-")) is not None
+        return not is_special, sample.owner != administrator, len([*element.iter()])
 
     kinds = grouped((one.pool.kind, one) for one in samples if not one.pool.is_flow)
     return {
@@ -164,7 +172,8 @@ def _find_others(cloud: Cloud) -> dict[str, int]:
     for name, table, condition in (
         ("zone", "zone_pool", "TRUE"),
         ("marketapp", "marketplaceapp_pool", "TRUE"),
-        ("backups", "datastore_pool", f"body LIKE '%<TYPE>{_BACKUP_DATASTORE}</TYPE>%'"),
+        ("backups", "datastore_pool", "body LIKE '%<TYPE>3</TYPE>%'"),
+        ("backup", "image_pool", "body LIKE '%<TYPE>6</TYPE>%'"),
     ):
         if (number := cloud.journal.find_first(table, condition)) is not None:
             found[name] = number

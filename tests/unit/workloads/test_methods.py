@@ -55,6 +55,7 @@ class Release:
 
 @pytest.fixture(autouse=True)
 def without_pauses(monkeypatch):
+    monkeypatch.setattr(calls, "BEGIN_S", 0)
     monkeypatch.setattr(methods, "QUIET_S", 0)
     monkeypatch.setattr(methods, "PATIENT_S", 0)
 
