@@ -184,6 +184,7 @@ EXAMPLES = {
         [SCALING],
         [SCALING.replace(">YES<", ">NO<"), SCALING.replace("SERVICE_ID", "OTHER")],
     ),
+    "host-move-lowers-quota-usage": ([], []),
     "security-keys-ignored": (
         [KEY_HOLDER],
         [
@@ -305,7 +306,11 @@ def test_clients_are_told_of_this_clouds_faults_and_of_those_that_no_cloud_shows
     cloud = cloud_of(objects_of("ldap-encoded-passwords") + KEY_HOLDER)
     impacts = search_faults(partial(cloud.read_pool, None), running="6.10.0", target="7.4.0")
     lines = list_client_changes(CloudInputs("6.10.0", "7.4.0", {}, Unknown(""), impacts))
-    assert [*lines] == ["fault:addresses-in-turn", "fault:ldap-passwords-not-decoded"]
+    assert [*lines] == [
+        "fault:addresses-in-turn",
+        "fault:host-move-lowers-quota-usage",
+        "fault:ldap-passwords-not-decoded",
+    ]
     assert "1 user: ci-runner (5)" in lines["fault:ldap-passwords-not-decoded"]
 
 
