@@ -166,7 +166,8 @@ def test_a_stalled_copy_shows_its_error_output(stalled):
 
 
 def test_a_stalled_sandbox_shows_its_error_output(stalled):
-    assert CAUSE in failure(Client(stalled, Mock(), Mock(), 0, has_flow=False).is_running)
+    traits = {"deadline_factor": 0, "scheduler_problem": None, "has_flow": False}
+    assert CAUSE in failure(Client(stalled, Mock(), Mock(), Mock(), **traits).is_running)
 
 
 def script_details(commands: str, script: str) -> str:
