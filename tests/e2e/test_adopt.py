@@ -203,7 +203,7 @@ def test_the_adopted_zone_is_rolled(old: ForeignZone):
     assert rolled.status == 0, rolled.err
     first_line = run(lab.command("report", "last", "--format", "md")).out.partition("\n")[0]
     assert first_line.startswith(f"# {OLD} → {NEW}, one election, write downtime ")
-    assert first_line.endswith(" s, no acknowledged write lost, 2 ports answer")
+    assert " s, no acknowledged write lost, 2 ports answer, no VM was tried" in first_line
     wait_whole(lab)
     assert lab.problems(traffic, generation="a", version=NEW) == []
     traffic.show()

@@ -426,7 +426,8 @@ class SshCloud(Cloud):
         settings = self.probe.config.verification
         template = settings.template
         if template is None or not self._is_required(f"canary:{template}"):
-            return Findings()
+            # Nothing else shows that oned's drivers work.
+            return Findings(checked=("no VM was tried (verify.template)",))
         try:
             Canary(ctx, self.api, ctx.vip_endpoint, template, settings.timeout_s).run()
         except (StepFailedError, RefusedError) as error:

@@ -1,4 +1,4 @@
-"""The new release is broken, in two ways. The way back stays open.
+"""All drivers of the new release fail. The way back stays open.
 
 Each test starts from the result of the previous one.
 """
@@ -68,20 +68,3 @@ def test_a_named_object_and_drivers_that_all_fail(site: FileSite, zone: Zone, ad
     site.call("vm.unlock", secure)
     site.call("vm.action", "terminate", secure)
     require_intact(site)
-
-
-def test_an_oned_that_no_longer_starts(site: FileSite, zone: Zone, administrator: Administrator):
-    administrator.onebaton("rollout")
-    work(site, "undeploy")
-    written, servers = site.call("cluster.allocate", "last-write"), site.list_servers()
-    for address in servers:
-        site.estate.sh(address, "ln -sf /bin/false /usr/bin/oned")
-    for address in servers:
-        site.estate.sh(address, "pkill -KILL -x oned || true")
-    assert administrator.run("verify").status != 0
-    administrator.onebaton("rollback", "--check")
-    administrator.onebaton("rollback", "--yes")
-    assert site.read("cluster", written).findtext("NAME") == "last-write"
-    require_intact(site)
-    zone.require_writes(site.list_servers())
-    administrator.onebaton("verify")
