@@ -12,7 +12,7 @@ from onebaton.util.plural import plural
 from onebaton.views import EffectRow, WorkloadsView
 from onebaton.workloads.comparison import Comparison
 from onebaton.workloads.effects import count_objects
-from onebaton.workloads.model import Sample
+from onebaton.workloads.model import Sample, TrialError
 from onebaton.workloads.samples import list_samples
 from onebaton.workloads.sandbox.sandboxes import Sandboxes
 from onebaton.workloads.sandbox.settings import NEW, OLD, digest_settings
@@ -56,6 +56,9 @@ def try_workloads(sandboxes: Sandboxes, replica: str, known: Collection[str] = (
             comparison.try_old_formats()
     except (StepFailedError, DeadlineError) as error:
         return WorkloadsView(effects=(_explain_untried(error, samples),))
+    except TrialError as refusal:
+        failure = StepFailedError(f"a sandbox has refused a request: {refusal}")
+        return WorkloadsView(effects=(_explain_untried(failure, samples),))
     view = comparison.make_view()
     return replace(
         view,

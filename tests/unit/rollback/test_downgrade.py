@@ -216,20 +216,25 @@ def test_a_damaged_bitmap_is_not_converted(digits):
         convert(vnc_ports(digits))
 
 
-def group(fireedge: str = "") -> Row:
-    views = "<VIEWS>cloud</VIEWS><GROUP_ADMIN_VIEWS>groupadmin</GROUP_ADMIN_VIEWS>"
+def group(fireedge: str = "", copied: str = "") -> Row:
+    sunstone = "<VIEWS>cloud</VIEWS><DEFAULT_VIEW>cloud</DEFAULT_VIEW>"
+    sunstone += f"<COPIED_TO_FIREEDGE>{copied}</COPIED_TO_FIREEDGE>" * bool(copied)
     section = f"<FIREEDGE>{fireedge}</FIREEDGE>" * bool(fireedge)
-    return row("group_pool", f"<TEMPLATE><SUNSTONE>{views}</SUNSTONE>{section}</TEMPLATE>")
+    return row("group_pool", f"<TEMPLATE><SUNSTONE>{sunstone}</SUNSTONE>{section}</TEMPLATE>")
 
 
-CLOUD = "<VIEWS>cloud</VIEWS>"
-CARRIED = f"{CLOUD}<GROUP_ADMIN_VIEWS>groupadmin,cloud</GROUP_ADMIN_VIEWS>"
-EDITED = "<GROUP_ADMIN_VIEWS>groupadmin</GROUP_ADMIN_VIEWS>"
+CLOUD, EDITED = "<VIEWS>cloud</VIEWS>", "<VIEWS>cloud,user</VIEWS>"
+DEFAULT = "<DEFAULT_VIEW>cloud</DEFAULT_VIEW>"
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "kept"),
-    [("", CARRIED, ""), ("", CLOUD + EDITED, EDITED), (CLOUD, CARRIED, CLOUD)],
+    ("new", "copied", "kept"),
+    [
+        (CLOUD + DEFAULT, "VIEWS=cloud;DEFAULT_VIEW=cloud", ""),
+        (EDITED + DEFAULT, "VIEWS=cloud;DEFAULT_VIEW=cloud", EDITED),
+        (CLOUD + DEFAULT, "DEFAULT_VIEW=cloud", CLOUD),
+        (CLOUD, "", CLOUD),
+    ],
 )
-def test_only_the_views_that_the_migration_has_copied_are_removed(old, new, kept):
-    assert [*list_differences(convert(group(new), group(old)), group(kept))] == []
+def test_only_the_views_that_the_migration_has_copied_are_removed(new, copied, kept):
+    assert [*list_differences(convert(group(new, copied), group()), group(kept))] == []

@@ -1,6 +1,6 @@
 # Loaded into every onedb upgrade. The Ruby Sunstone ends with 7.0, and FireEdge reads another section
 # of users and groups (docs/opennebula.md, "The web interface"). This copies the settings that mean
-# the same in both. It never replaces a setting of FireEdge's.
+# the same in both. It never replaces a setting of FireEdge's, and lists its copies for a rollback.
 module WebSettings
   VIEWS = '/etc/one/fireedge/sunstone/views'.freeze
   # oned gives them to the group "users". Nobody chose them, so they take no view of FireEdge's away.
@@ -54,7 +54,7 @@ module WebSettings
   def carry_over(table, translate)
     @db[table].grep(:body, '%<SUNSTONE>%').all.each do |row|
       document = nokogiri_doc(row[:body], table.to_s)
-      next unless (template = document.at_xpath('/*/TEMPLATE'))
+      next unless (template = document.at_xpath('/*/TEMPLATE[SUNSTONE]'))
 
       old, new = %w[SUNSTONE FIREEDGE].map { |name| template.xpath("#{name}/*").to_h { |one| [one.name, one.text] } }
       missing = translate.call(old, new, row).reject { |name, value| value.to_s.empty? || new.key?(name) }
@@ -62,6 +62,9 @@ module WebSettings
 
       section = template.at_xpath('FIREEDGE') || template.add_child(document.create_element('FIREEDGE'))
       missing.each { |name, value| section.add_child(document.create_element(name, value)) }
+      copies = missing.map { |name, value| "#{name}=#{value}" }.join(';')
+      template.xpath('SUNSTONE/COPIED_TO_FIREEDGE').remove
+      template.at_xpath('SUNSTONE').add_child(document.create_element('COPIED_TO_FIREEDGE', copies))
       @db[table].where(oid: row[:oid]).update(body: document.root.to_s)
     end
   end

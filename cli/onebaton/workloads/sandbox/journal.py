@@ -10,7 +10,8 @@ from dataclasses import dataclass
 from typing import Self
 
 from onebaton.node.cutover.change_log import notes_sql
-from onebaton.node.database.mariadb import Names, Session, identifiers
+from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S
+from onebaton.node.database.mariadb import Names, Rows, Session, identifiers
 from onebaton.node.database.tables import Table, read_tables
 from onebaton.util.lists import grouped
 from onebaton.workloads.model import Change, Journal, RowKey
@@ -42,7 +43,7 @@ class DatabaseJournal(Journal):
         statement = " UNION ALL ".join(map(self._select_changes, self.tables))
         return {
             (table, key): Change(_decode(before), _decode(after))
-            for table, key, before, after in self.session.change(statement, what="reading changes")
+            for table, key, before, after in self._run(statement, "reading changes")
             if before != after
         }
 
@@ -54,8 +55,12 @@ class DatabaseJournal(Journal):
 
     def find_first(self, table: str, condition: str) -> int | None:
         statement = f"SELECT oid FROM `{table}` WHERE {condition} ORDER BY oid LIMIT 1"
-        rows = self.session.rows(statement, what=f"reading {table}")
+        rows = self._run(statement, f"reading {table}")
         return int(rows[0][0]) if rows else None
+
+    def _run(self, statements: str, what: str) -> Rows:
+        with self.session.limit(LONG_TIMEOUT_S):
+            return self.session.change(statements, what=what)
 
     def _select_changes(self, table: Table) -> str:
         names, name, key = self.names, identifiers([table.name]), identifiers(table.key)
@@ -71,7 +76,7 @@ class DatabaseJournal(Journal):
         """The keys are read first: a statement must not use a table that its triggers write to."""
         what = "resetting a sandbox"
         statement = " UNION ALL ".join(map(self._select_keys, self.tables))
-        keys = grouped((name, key) for name, key in self.session.rows(statement, what=what))
+        keys = grouped((name, key) for name, key in self._run(statement, what))
         removals, insertions, notes = [], [], []
         for table in (one for one in self.tables if one.name in keys):
             name, columns = identifiers([table.name]), identifiers(table.names)
@@ -82,7 +87,7 @@ class DatabaseJournal(Journal):
             )
             notes.append(f"DELETE FROM `{self.names.change_log}`.{rows}")
         statements = ["BEGIN", *removals, *insertions, *notes, "COMMIT"]
-        self.session.change(";\n".join(statements), what=what)
+        self._run(";\n".join(statements), what)
 
     def _select_keys(self, table: Table) -> str:
         values = ", ".join(f"QUOTE({identifiers([column])})" for column in table.key)

@@ -23,7 +23,7 @@ _PASSWORD_LOGINS = ("opennebula", "sunstone")
 _APP_SECRET = "TWO_FACTOR_AUTH_SECRET"  # noqa: S105 - an attribute's name
 #: Attributes of the section SUNSTONE that FireEdge reads too, or that have a finding of their own.
 _JUDGED_ELSEWHERE = (
-    *(_APP_SECRET, "WEBAUTHN_CREDENTIALS", "LABELS"),
+    *(_APP_SECRET, "WEBAUTHN_CREDENTIALS", "LABELS", "COPIED_TO_FIREEDGE"),
     *("VIEWS", "DEFAULT_VIEW", "GROUP_ADMIN_VIEWS", "GROUP_ADMIN_DEFAULT_VIEW"),
 )
 _VIEWS_DIRECTORY = "etc/one/fireedge/sunstone/views"

@@ -75,11 +75,7 @@ STEP = Downgrade(
             r"TEMPLATE(/(FIREEDGE/)?LABELS.*)?",
             "labels become lists; removed ones return, and those on others' objects are lost",
         ),
-        Declared(
-            ("user_pool", "group_pool"),
-            f"TEMPLATE/FIREEDGE(/({'|'.join(web_settings.COPIED)}))?",
-            "",
-        ),
+        Declared(("user_pool", "group_pool"), web_settings.PATHS, ""),
         Declared(_LABELLED, "(short_body/)?(USER_)?TEMPLATE(/LABELS)?", ""),
     ),
     features=(
