@@ -12,7 +12,7 @@ from onebaton.workloads.changes import parse_body
 from onebaton.workloads.machines import name_state
 from onebaton.workloads.model import Change, Cloud, RowKey, TrialError
 
-#: For the simulated drivers. What they have not done by then is compared as it is.
+#: For the simulated drivers. A call that has not ended by then counts as refused.
 SETTLE_S = 5.0
 #: A method may answer before its work has begun. If it has changed nothing by then, it never will.
 BEGIN_S = 0.3
@@ -128,8 +128,8 @@ class Caller:
             earlier, changes = changes, self.cloud.journal.read()
             has_begun = changes != before or waited_s > BEGIN_S * factor
             if has_begun and changes == earlier and not _is_busy(changes):
-                break
-        return changes
+                return changes
+        raise TrialError(f"one.{call.method} did not end")
 
     def _fill(self, argument: object, own_kind: str) -> object:
         def look_up(found: re.Match[str]) -> str:

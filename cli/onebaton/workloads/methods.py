@@ -20,12 +20,14 @@ from onebaton.workloads.model import POOLS, Cloud, RowKey, Sample, TrialError
 IDS_PER_CALL, CANDIDATES = 100, 20
 #: A difference counts only if it shows again when both releases are given more time.
 QUIET_S, PATIENT_S = 0.02, 0.5
-#: Most methods refuse these: oneadmin and its group, files and backups, and routers' templates.
+#: Many methods refuse these: oneadmin and its group, files and backups, routers' templates, and
+#: VMs with incremental backups.
 _SPECIAL = {
     "user": ("ID", "0"),
     "group": ("ID", "0"),
     "image": ("TYPE", "[3-6]"),
     "template": ("TEMPLATE/VROUTER", "(?i)yes"),
+    "vm": ("BACKUPS/BACKUP_CONFIG/MODE", "INCREMENT"),
 }
 _REMEDY = (
     "Check the scripts and tools that call this method. If a new default in oned.conf causes the "

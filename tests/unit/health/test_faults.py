@@ -185,6 +185,10 @@ EXAMPLES = {
         [SCALING.replace(">YES<", ">NO<"), SCALING.replace("SERVICE_ID", "OTHER")],
     ),
     "host-move-lowers-quota-usage": ([], []),
+    "router-chmod-misses-vms": (
+        [network("bridge", VROUTERS={"ID": 0}) + vm(VROUTER_ID=0)],
+        [network("bridge", VROUTERS={"ID": 0}) + vm()],
+    ),
     "security-keys-ignored": (
         [KEY_HOLDER],
         [
