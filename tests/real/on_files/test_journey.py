@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 import pytest
-from tests.real.administrator import REFUSED, Administrator
+from tests.real.administrator import CHANGES, REFUSED, Administrator
 from tests.real.estate import HAND_BUILT
 from tests.real.in_use import operations
 from tests.real.in_use.site import IMAGES
@@ -30,6 +30,7 @@ WARNINGS = (
     "kvm.*: the package step also installs .*ruby-grpc.* set hypervisors.command",
     "kvm.: `apt upgrade` would downgrade to 6.10.0-1: remove that pin",
     "/etc/one/oned.conf was edited on .* Make the same change on the old servers",
+    ".* had edits that fe. lacks, in /etc/one/oned.conf. .* make them again",
 )
 
 
@@ -81,6 +82,9 @@ def test_users_fill_the_cloud(site: FileSite):
 
 def test_adopt(administrator: Administrator):
     adopt_as_hosts(administrator, LATEST)
+    plan = json.loads(administrator.onebaton("plan", "--json", status=CHANGES).out)
+    (fault,) = (text for text in plan["warnings"] if text.startswith("with OpenNebula"))
+    assert "`onevrouter chmod`" in fault
     administrator.onebaton("verify")
 
 

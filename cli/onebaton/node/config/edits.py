@@ -92,7 +92,8 @@ class NodeEdits(NodeAdapter):
                 holders = ", ".join(host.name for host, error in answers.items() if error is None)
                 messages.append(
                     f"{node.name} had edits that {keepers[0].name} lacks, in {_name(edits)}. They "
-                    f"are not in effect, and are saved in /{directory} on {holders}"
+                    f"are not in effect, and are saved in /{directory} on {holders}. If you still "
+                    "need them, make them again"
                 )
         return messages
 
