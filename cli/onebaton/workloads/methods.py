@@ -54,7 +54,6 @@ class MethodTrials:
 
     :ivar removed: the methods that only the old release has.
     :ivar unknown: the methods for which ``calls.toml`` has no arguments.
-    :ivar refused: the calls that the old release has refused, so only the refusals were compared.
     """
 
     old: Cloud
@@ -65,7 +64,6 @@ class MethodTrials:
     effects: list[EffectRow] = field(default_factory=list)
     removed: list[str] = field(default_factory=list)
     unknown: list[str] = field(default_factory=list)
-    refused: dict[str, str] = field(default_factory=dict)
 
     def run(self, first_id: int) -> None:
         chosen = _choose_samples(self.old, self.samples)
@@ -113,8 +111,6 @@ class MethodTrials:
             old, new = call_both(user := "", QUIET_S)
         if self._explain(call, old, new) is not None:
             old, new = call_both(user, PATIENT_S)
-        if old.refusal is not None:
-            self.refused[call.name] = str(old.refusal)
         if (found := self._explain(call, old, new)) is not None:
             self.effects.append(_make_row(call, sample, user, found))
 

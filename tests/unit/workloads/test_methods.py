@@ -79,8 +79,9 @@ def test_a_call_that_its_owner_may_no_longer_make_is_a_failure():
 
 
 def test_oneadmin_calls_what_the_owner_may_not():
-    trials = compare(Release(refuse_users), Release(refuse_users))
-    assert (trials.effects, trials.refused) == ([], {})
+    assert compare(Release(refuse_users), Release(refuse_users)).effects == []
+    (row,) = compare(Release(lambda user: refuse_users(user) and {}), Release(refuse_users)).effects
+    assert row.evidence.startswith("called by oneadmin")
 
 
 def test_a_change_of_another_object_refuses_the_rollout():
