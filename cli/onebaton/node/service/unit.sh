@@ -122,7 +122,9 @@ drop_vips() {
     ip ntable change name arp_cache dev "$device" mcast_probes 10 2>/dev/null || true
     # An ARP entry from before it held the address would send their packets astray.
     ip neighbour del "${address%/*}" dev "$device" 2>/dev/null || true
-    ip address del "$address" dev "$device"
+    # The supervisor or a Raft hook may remove it first.
+    ip address del "$address" dev "$device" ||
+      [ -z "$(ip -o address show dev "$device" to "${address%/*}" || echo unknown)" ]
   done
 }
 
