@@ -12,7 +12,7 @@ from onebaton.workloads.changes import parse_body
 from onebaton.workloads.machines import name_state
 from onebaton.workloads.model import Change, Cloud, RowKey, TrialError
 
-#: For the simulated drivers. A call that has not ended by then counts as refused.
+#: For the simulated drivers.
 SETTLE_S = 5.0
 #: A method may answer before its work has begun. If it has changed nothing by then, it never will.
 BEGIN_S = 0.3
@@ -21,6 +21,10 @@ _PLACEHOLDER = re.compile(r"\$([a-z]+)(?::([A-Z_/]+))?")
 _VMS_AT_REST = r"RUNNING|POWEROFF|SUSPENDED|STOPPED|UNDEPLOYED|HOLD|PENDING|DONE|UNKNOWN|\w*FAILURE"
 #: By table: the states in which an object waits for its driver.
 _BUSY = {"image_pool": ("4", "6", "7", "9", "10"), "network_pool": ("2", "3")}
+
+
+class NoResultError(TrialError):
+    """A call has not ended, or has crashed OpenNebula."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,7 +119,7 @@ class Caller:
         self.cloud.journal.undo()
         if not self.cloud.is_running():
             self.cloud.start()
-            return Result(refusal=TrialError("OpenNebula has crashed"))
+            return Result(refusal=NoResultError("OpenNebula has crashed"))
         return result
 
     def _make(self, call: Call, before: Mapping[RowKey, Change]) -> Mapping[RowKey, Change]:
@@ -129,7 +133,7 @@ class Caller:
             has_begun = changes != before or waited_s > BEGIN_S * factor
             if has_begun and changes == earlier and not _is_busy(changes):
                 return changes
-        raise TrialError(f"one.{call.method} did not end")
+        raise NoResultError(f"one.{call.method} did not end")
 
     def _fill(self, argument: object, own_kind: str) -> object:
         def look_up(found: re.Match[str]) -> str:

@@ -47,9 +47,8 @@ class Comparison:
 
     def compare_web(self, old_files: WebFiles, new_files: WebFiles) -> None:
         self.reporter.progress("comparing what users get in the web interface")
-        if new_files.fireedge is not None:
-            old, new = Accounts.read(self.old), Accounts.read(self.new)
-            self._rows += compare_web(old, new, old_files, new_files)
+        old, new = Accounts.read(self.old), Accounts.read(self.new)
+        self._rows += compare_web(old, new, old_files, new_files)
 
     def try_objects(self) -> None:
         """The scheduler is tried before any VM boots, while the hosts have production's load."""
@@ -83,18 +82,16 @@ class Comparison:
                 self._try(placement.PLACE_SERIES if sample == usual else placement.PLACE, sample)
 
     def try_methods(self) -> None:
-        sound = [sample for sample in self.samples if sample not in self._failed]
-        trials = MethodTrials(self.old, self.new, sound, self.reporter)
+        trials = MethodTrials(self.old, self.new, self._sound, self.reporter)
         trials.run(self._next_id)
         self._trials += trials.count
         self._rows += trials.effects
         self._clients += clients.describe_removed(trials.removed)
-        self._not_covered += [f"onebaton cannot call one.{method}" for method in trials.unknown]
+        self._not_covered += trials.not_covered
 
     def try_old_formats(self) -> None:
         """This comes last, because it damages service templates."""
-        sound = [sample for sample in self.samples if sample not in self._failed]
-        self._clients += clients.describe_old_formats(self.old, self.new, sound)
+        self._clients += clients.describe_old_formats(self.old, self.new, self._sound)
 
     def make_view(self) -> WorkloadsView:
         return WorkloadsView(
@@ -103,6 +100,10 @@ class Comparison:
             not_covered=(*self._effects.list_not_covered(), *self._not_covered),
             clients=tuple(self._clients),
         )
+
+    @property
+    def _sound(self) -> list[Sample]:
+        return [sample for sample in self.samples if sample not in self._failed]
 
     @property
     def _next_id(self) -> int:

@@ -10,7 +10,14 @@ from onebaton.concurrency.parallel import in_background
 from onebaton.ports import Reporter
 from onebaton.util.lists import grouped, name_some
 from onebaton.views import EffectRow
-from onebaton.workloads.calls import Call, Caller, Result, changes_objects, list_calls
+from onebaton.workloads.calls import (
+    Call,
+    Caller,
+    NoResultError,
+    Result,
+    changes_objects,
+    list_calls,
+)
 from onebaton.workloads.changes import compare_changes
 from onebaton.workloads.differences import Difference
 from onebaton.workloads.effects import NAMED, SHOWN_ERROR, is_harmless, shorten, show_difference
@@ -50,10 +57,10 @@ class _Deviation:
 
 @dataclass
 class MethodTrials:
-    """``samples`` are those that both releases have accepted so far. Their VMs are running.
+    """``samples`` are those that both releases have accepted. Their VMs are running.
 
     :ivar removed: the methods that only the old release has.
-    :ivar unknown: the methods for which ``calls.toml`` has no arguments.
+    :ivar not_covered: why methods could not be compared.
     """
 
     old: Cloud
@@ -63,7 +70,7 @@ class MethodTrials:
     count: int = 0
     effects: list[EffectRow] = field(default_factory=list)
     removed: list[str] = field(default_factory=list)
-    unknown: list[str] = field(default_factory=list)
+    not_covered: list[str] = field(default_factory=list)
 
     def run(self, first_id: int) -> None:
         chosen = _choose_samples(self.old, self.samples)
@@ -92,7 +99,7 @@ class MethodTrials:
             elif changes_objects(method):
                 yield from (calls := list_calls(method))
                 if not calls:
-                    self.unknown.append(method)
+                    self.not_covered.append(f"onebaton cannot call one.{method}")
 
     def _try(
         self, call: Call, subjects: Mapping[str, int], sample: Sample | None, ids: Iterator[int]
@@ -111,7 +118,9 @@ class MethodTrials:
             old, new = call_both(user := "", QUIET_S)
         if self._explain(call, old, new) is not None:
             old, new = call_both(user, PATIENT_S)
-        if (found := self._explain(call, old, new)) is not None:
+        if isinstance(old.refusal, NoResultError):
+            self.not_covered.append(f"one.{call.name} on the old release: {old.refusal}")
+        elif (found := self._explain(call, old, new)) is not None:
             self.effects.append(_make_row(call, sample, user, found))
 
     def _explain(self, call: Call, old: Result, new: Result) -> _Deviation | None:

@@ -115,11 +115,14 @@ def test_a_difference_that_does_not_recur_is_not_reported():
 def test_no_method_of_the_old_release_is_forgotten():
     old = Release(methods=("template.rename", "template.melt", "template.bend", "vm.attach"))
     trials = compare(Release(methods=("template.rename", "template.melt", "vm.attach")), old)
-    assert (trials.count, trials.unknown, trials.removed) == (
-        1,
-        ["template.melt"],
-        ["template.bend"],
-    )
+    assert (trials.count, trials.removed) == (1, ["template.bend"])
+    assert trials.not_covered == ["onebaton cannot call one.template.melt"]
+
+
+def test_a_call_that_never_ends_on_the_old_release_is_not_covered(monkeypatch):
+    monkeypatch.setattr(calls, "SETTLE_S", 0)
+    (reason,) = compare(Release()).not_covered
+    assert reason.startswith("one.template.rename on the old release")
 
 
 @pytest.mark.parametrize("call", calls._CALLS, ids=lambda call: call.name)
