@@ -80,7 +80,7 @@ def judge_trials(context: Context, situation: Situation) -> tuple[str, ...]:
 class LastTrials:
     """Right before a cut: tries the objects that are new or have changed since the rehearsal.
 
-    :ivar warnings: the accepted effects, for the run's report.
+    :ivar warnings: the effects that the plan has not shown, for the run's report.
     """
 
     context: Context
@@ -94,17 +94,19 @@ class LastTrials:
         context, situation = self.context, Situation(self.desired, world)
         if not situation.needs_cut_over or not can_affect_workloads(context, situation):
             return
-        if (rehearsed := find_trials(context, self.desired)) is not None:
-            self._known.update(rehearsed.tried)
+        rehearsed = find_trials(context, self.desired) or WorkloadsView()
+        self._known.update(rehearsed.tried)
         server = leader_of(world).host
         node, replica = self._update_replica(situation, server)
         trials = context.try_workloads(server, node, replica, self._known)
         refusals = list_refusals(trials, context.accepted.items)
         refuse_if_any(self.desired.zone, refusals, retry_command=self.retry_command)
         self._known.update(trials.tried)
+        shown = {*list_warnings(rehearsed, context.accepted.items), *self.warnings}
         for warning in list_warnings(trials, context.accepted.items):
-            self.warnings.append(warning)
-            context.reporter.warn(warning)
+            if warning not in shown:
+                self.warnings.append(warning)
+                context.reporter.warn(warning)
 
     def _update_replica(self, situation: Situation, server: SshTarget) -> tuple[SshTarget, str]:
         """Returns a new node, and its database with the old schema and the zone's present rows."""

@@ -27,7 +27,7 @@ def try_workloads(sandboxes: Sandboxes, replica: str, known: Collection[str] = (
     """Try the objects of a database on the node. A trial that breaks down is an effect too.
 
     :param known: the digests of an earlier result, whose objects are not tried again. If any of
-        them still applies, neither are the API's methods and the web interface.
+        them still applies, neither are the API's methods.
     """
     sandboxes.remove()
     settings = sandboxes.read_settings()
@@ -47,7 +47,7 @@ def try_workloads(sandboxes: Sandboxes, replica: str, known: Collection[str] = (
     try:
         with sandboxes.open(settings, replica, chosen) as (old, new):
             comparison = Comparison(old, new, chosen, int(last_id) + 1, sandboxes.reporter)
-            if samples == every and is_upgrade:
+            if is_upgrade:
                 machines = (sandboxes.server, sandboxes.node)
                 comparison.compare_web(*(read_web_files(sandboxes.nodes.ssh, m) for m in machines))
             comparison.try_objects()

@@ -5,6 +5,7 @@ from xml.etree.ElementTree import fromstring
 import pytest
 from tests.cases import read_case
 
+from onebaton.errors import StepFailedError
 from onebaton.node.config.configuration import File
 from onebaton.views import WorkloadsView
 from onebaton.workloads.findings import list_refusals, list_warnings
@@ -132,3 +133,8 @@ def test_a_weaker_login_refuses_the_rollout(old, new, refused):
     trials = WorkloadsView(effects=(*rows.values(),), is_upgrade=True)
     assert [finding.loss for finding in list_refusals(trials, ())] == refused
     assert list_refusals(trials, refused) == []
+
+
+def test_a_login_that_cannot_be_read_is_an_error():
+    with pytest.raises(StepFailedError, match=r"sunstone-server\.conf is not valid YAML"):
+        compare(sunstone("[x509"))

@@ -5,10 +5,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from onebaton.config.yaml_file import Pairs, Tree, read_tree
+from onebaton.errors import StepFailedError
 from onebaton.model.node import SshTarget
 from onebaton.node.access.archives import read_archive
 from onebaton.node.access.ssh import Ssh
 from onebaton.node.config.configuration import Files, read_files
+from onebaton.util.lists import grouped
 
 _SUNSTONE_CONF, _FIREEDGE_CONF = "etc/one/sunstone-server.conf", "etc/one/fireedge-server.conf"
 _SUNSTONE_VIEWS, _FIREEDGE_VIEWS = "etc/one/sunstone-views", "etc/one/fireedge/sunstone"
@@ -54,7 +56,7 @@ def parse_web_files(files: Files) -> WebFiles:
 def _parse_sunstone(files: Files) -> Interface | None:
     if _SUNSTONE_SERVER not in files:
         return None
-    settings = _read_values(files, _SUNSTONE_CONF)
+    settings = _read_settings(files, _SUNSTONE_CONF)
     mode = settings.get(":mode", ["mixed"])[-1]
     pattern = rf"{_SUNSTONE_VIEWS}/{re.escape(mode)}/([^/]+)\.yaml"
     return Interface(
@@ -75,17 +77,24 @@ def _parse_fireedge(files: Files) -> Interface | None:
             for resource in values.pop("resource_name", ()):
                 switches = {f"{resource}/{path}": own == ["true"] for path, own in values.items()}
                 views.setdefault(found[1], {}).update(switches)
-    login = _read_values(files, _FIREEDGE_CONF).get("auth", ["opennebula"])[0]
+    login = _read_settings(files, _FIREEDGE_CONF).get("auth", ["opennebula"])[0]
     return Interface(login, views, _read_values(files, f"{place}/{_ASSIGNMENTS}"))
+
+
+def _read_settings(files: Files, name: str) -> Mapping[str, list[str]]:
+    """Raises an error for an invalid file, because its login would be unknown."""
+    if name in files and read_tree(files[name].text) is None:
+        raise StepFailedError(
+            f"/{name} is not valid YAML, so it is unknown how users log in",
+            resolution="Correct the file, then run the same command again.",
+        )
+    return _read_values(files, name)
 
 
 def _read_values(files: Files, name: str) -> dict[str, list[str]]:
     """The values of a YAML file by their paths. A file that is absent or invalid has none."""
-    values: dict[str, list[str]] = {}
     tree = read_tree(files[name].text) if name in files else None
-    for path, value in _walk(tree or Pairs(), ()):
-        values.setdefault("/".join(path), []).append(value)
-    return values
+    return grouped(("/".join(path), value) for path, value in _walk(tree or Pairs(), ()))
 
 
 def _walk(tree: Tree, path: tuple[str, ...]) -> Iterator[tuple[tuple[str, ...], str]]:

@@ -81,7 +81,8 @@ def _compare_logins(old: Accounts, ruby: Interface, edge: Interface) -> Iterator
             "workload:web-second-factor",
             f"{plural(len(users), 'user')} would no longer be asked for a second factor",
             f"{_name(users)} (FireEdge asks for none with auth: {edge.login})",
-            "Let the proxy that authenticates your users ask for the second factor.",
+            "Let the proxy that authenticates your users ask for the second factor. onebaton "
+            "cannot check the proxy, so accept this finding afterwards.",
             len(users),
             is_failure=True,
         )
