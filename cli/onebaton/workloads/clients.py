@@ -34,7 +34,7 @@ def describe_old_formats(old: Cloud, new: Cloud, samples: Sequence[Sample]) -> I
         yield (
             f"the upgrade converts {count_samples(converted)} to a new format: "
             f"{name_samples(converted)}. If Terraform or a script keeps their sources, replace "
-            "those by the output of `oneflow-template show --json` after the upgrade"
+            "those after the upgrade by the BODY that `oneflow-template show --json` prints"
         )
     if damaged:
         yield (
