@@ -13,6 +13,7 @@ from onebaton.clone.clone import CONFIG_FILE
 from onebaton.config.load import load
 from onebaton.config.schema import BackupConfig, ClusterConfig
 from onebaton.config.types import SecretSource, secrets_in
+from onebaton.cutover.nodes.adapters import make_cutover_ports
 from onebaton.definition.platform import with_revisions
 from onebaton.definition.records import Definitions
 from onebaton.divergence.adapter import SshDatabases
@@ -39,15 +40,12 @@ from onebaton.model.secret import Secret
 from onebaton.model.zone import RaftState, xmlrpc_endpoint
 from onebaton.node.access.names import ServerNames, names_note
 from onebaton.node.access.ssh import Ssh
-from onebaton.node.cutover.adapters import make_cutover_ports
-from onebaton.node.cutover.isolation import NodeIsolation
-from onebaton.node.cutover.new_nodes import NewNodes
-from onebaton.node.cutover.repair import Repairer
-from onebaton.node.cutover.trial_copy import Migrations
 from onebaton.node.drivers.hypervisors import SshHypervisors
 from onebaton.node.frontend import SshFrontEnds
 from onebaton.node.inspection.facts import Examiner
 from onebaton.node.lock_files import SshLockFiles
+from onebaton.node.migration.new_nodes import NewNodes
+from onebaton.node.migration.repair import Repairer
 from onebaton.node.seeding.seed import Seeding
 from onebaton.node.seeding.seed_pipes import SeedByPipes
 from onebaton.node.seeding.seed_s3 import S3Staging, SeedInParts
@@ -64,6 +62,8 @@ from onebaton.ports import (
     Store,
     ZoneApi,
 )
+from onebaton.rehearsal.isolation import NodeIsolation
+from onebaton.rehearsal.migrations import Migrations
 from onebaton.rollout.notices import Notify, Webhook
 from onebaton.rollout.probing import ServerProbe
 from onebaton.rollout.staging.hooks import run_program

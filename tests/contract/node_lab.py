@@ -30,7 +30,7 @@ from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
 from onebaton.model.zone import RaftState, Server
 from onebaton.node.config.configuration import IMAGE_ARCHIVE
-from onebaton.node.cutover.new_nodes import NewNodes
+from onebaton.node.migration.new_nodes import NewNodes
 from onebaton.ports import Clock, FrontEnds, ZoneApi
 from onebaton.zone.api import OneZone
 

@@ -10,11 +10,11 @@ import pytest
 from tests.integration.mariadbd import LocalDatabase, mariadb_servers
 
 from onebaton.config.schema import DatabaseConfig
+from onebaton.cutover.nodes.migrator import start_migrator
 from onebaton.errors import DeadlineError, OnebatonError, StepFailedError
 from onebaton.model.cutover import OnedbRun
 from onebaton.model.node import SshTarget
-from onebaton.node.cutover.migrator import start_migrator
-from onebaton.node.cutover.new_nodes import NewNodes
+from onebaton.node.migration.new_nodes import NewNodes
 
 pytestmark = [
     pytest.mark.integration,

@@ -12,13 +12,13 @@ import pytest
 from tests.integration.mariadbd import SCHEMA, LocalDatabase, mariadb_servers
 
 from onebaton.config.schema import DatabaseConfig
+from onebaton.cutover.nodes.premigration import Premigration
 from onebaton.errors import StepFailedError
 from onebaton.model.cutover import OnedbRun
 from onebaton.model.node import SshTarget
-from onebaton.node.cutover.change_log import SMALL_ROWS
-from onebaton.node.cutover.new_nodes import NewNodes
-from onebaton.node.cutover.premigration import Premigration
 from onebaton.node.database.mariadb import standby_names
+from onebaton.node.migration.change_log import SMALL_ROWS
+from onebaton.node.migration.new_nodes import NewNodes
 
 pytestmark = [
     pytest.mark.integration,

@@ -5,8 +5,8 @@ import shutil
 import pytest
 from tests.integration.mariadbd import SCHEMA, LocalDatabase, mariadb_servers
 
-from onebaton.cutover.rehearse import compare
 from onebaton.node.raft.raft_log import contents_of
+from onebaton.rehearsal.rehearse import compare
 
 pytestmark = [
     pytest.mark.integration,

@@ -11,8 +11,8 @@ from tests.integration.mariadbd import LocalDatabase, mariadb_servers
 from onebaton.config.schema import DatabaseConfig
 from onebaton.model.cutover import OnedbRun
 from onebaton.model.node import SshTarget
-from onebaton.node.cutover.new_nodes import NewNodes
-from onebaton.node.cutover.repair import Repairer, Row
+from onebaton.node.migration.new_nodes import NewNodes
+from onebaton.node.migration.repair import Repairer, Row
 
 pytestmark = [
     pytest.mark.integration,

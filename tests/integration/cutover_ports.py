@@ -6,8 +6,8 @@ from dataclasses import fields
 import pytest
 from tests.fakes.reporter import ListReporter
 
-from onebaton.node.cutover.adapters import make_cutover_ports
-from onebaton.node.cutover.new_nodes import NewNodes
+from onebaton.cutover.nodes.adapters import make_cutover_ports
+from onebaton.node.migration.new_nodes import NewNodes
 
 
 class FailingOnWarnings(ListReporter):

@@ -23,7 +23,7 @@ from onebaton.jobs.adapter import SshJobs
 from onebaton.jobs.rules import describe_jobs
 from onebaton.node.config.carried import read_paths
 from onebaton.node.config.firewall import apply_firewall
-from onebaton.node.cutover.isolation import NodeIsolation
+from onebaton.rehearsal.isolation import NodeIsolation
 
 pytestmark = [pytest.mark.integration, pytest.mark.long]
 

@@ -10,13 +10,13 @@ from tests.fakes.reporter import ListReporter
 from tests.integration.frontend_lab import Lab, endpoint, found_zone, front_ends, wait_for
 
 from onebaton.config.schema import DatabaseConfig
+from onebaton.cutover.nodes.dumps import SshDumps
 from onebaton.model.cutover import CutoverPhase, CutoverRecord
 from onebaton.model.finding import BlockedError
 from onebaton.model.node import SshTarget
 from onebaton.model.zone import Server
-from onebaton.node.cutover.dumps import SshDumps
-from onebaton.node.cutover.new_nodes import NewNodes
 from onebaton.node.database.mariadb import NodeDatabase
+from onebaton.node.migration.new_nodes import NewNodes
 from onebaton.node.raft import raft_log
 from onebaton.rollback.databases import conversion
 from onebaton.rollback.databases.adapter import SshReversal

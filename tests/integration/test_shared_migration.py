@@ -6,7 +6,7 @@ from tests.integration.frontend_lab import found_and_seed, front_ends
 
 from onebaton.config.schema import DatabaseConfig
 from onebaton.model.facts import PremigrationStage
-from onebaton.node.cutover.new_nodes import NewNodes
+from onebaton.node.migration.new_nodes import NewNodes
 
 pytestmark = pytest.mark.integration
 

@@ -19,7 +19,7 @@ from onebaton.model.facts import PremigrationStage, Unknown
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
 from onebaton.model.zone import RaftState, Server
-from onebaton.node.cutover.new_nodes import NewNodes
+from onebaton.node.migration.new_nodes import NewNodes
 from onebaton.zone.api import session_of
 
 pytestmark = pytest.mark.integration

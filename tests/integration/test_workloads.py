@@ -7,8 +7,8 @@ from tests.fakes.cluster_config import cluster_config
 from tests.integration.frontend_lab import Lab, found_zone, front_ends
 
 from onebaton.node.config.hardware import FILE
-from onebaton.node.cutover.new_nodes import NewNodes
 from onebaton.node.database.mariadb import literal
+from onebaton.node.migration.new_nodes import NewNodes
 from onebaton.views import WorkloadsView
 from onebaton.workloads.model import VM_TEMPLATE
 from onebaton.workloads.samples import list_samples

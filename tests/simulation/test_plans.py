@@ -21,8 +21,8 @@ from tests.fakes.simulated.cutover import NEXT, assert_served_by_the_new, goal_o
 from tests.fakes.simulated.tool import NEW, OLD, assert_rolled, running_zone
 
 from onebaton import __version__
-from onebaton.cutover.rehearse import key_of, save_rehearsal
 from onebaton.model.node import SshTarget
+from onebaton.rehearsal.rehearse import key_of, save_rehearsal
 from onebaton.views import RehearsalView, TableRow
 
 #: Plans may be begun with for a minute.

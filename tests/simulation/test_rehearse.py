@@ -11,16 +11,16 @@ from tests.fakes.simulated import cluster as simulated
 from tests.fakes.simulated.cluster import TRAFFIC, SimulatedCluster, let_die
 from tests.fakes.simulated.raft import endpoint
 from tests.fakes.simulated.tool import OLD, Tool
-from tests.fakes.simulated.trial_copy import FakeMigrations, FakeMigrator
+from tests.fakes.simulated.migrations import FakeMigrations, FakeMigrator
 
 from onebaton.cloud.checks import make_failure
-from onebaton.cutover.rehearse import DATABASES_AT_ONCE, SPARE_BYTES, Rehearsal, estimate_offline
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model.cutover import CutoverPhase, CutoverRecord
 from onebaton.model.facts import PremigrationStage
 from onebaton.model.image import Schema
 from onebaton.model.losses import AcceptedLosses
 from onebaton.model.node import NodeState, SshTarget
+from onebaton.rehearsal.rehearse import DATABASES_AT_ONCE, SPARE_BYTES, Rehearsal, estimate_offline
 from onebaton.rollout.desired import CutoverOptions, DesiredState
 from onebaton.rollout.steps.step import Stopwatch
 from onebaton.views import ObjectRow, RehearsalView

@@ -32,13 +32,13 @@ from tests.simulation.record_release import (
 from onebaton import main
 from onebaton.cloud.baseline import baselines
 from onebaton.config.load import load
-from onebaton.cutover.rehearse import newest_rehearsal
 from onebaton.image.catalogue import Catalogue
 from onebaton.model.cutover import CutoverPhase, RollbackMethod
 from onebaton.model.node import NodeSpec
 from onebaton.model.zone import SOLO_ID
 from onebaton.platform.podman.inventory import list_recorded
 from onebaton.platform.terraform import parse_state
+from onebaton.rehearsal.rehearse import newest_rehearsal
 from onebaton.report.kept import load as load_report
 from onebaton.review import plan_file
 from onebaton.review.artefact import HostsArtefact

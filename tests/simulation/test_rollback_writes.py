@@ -25,7 +25,7 @@ from onebaton.errors import RefusedError, StepFailedError, UnavailableError
 from onebaton.model.cutover import CutoverState
 from onebaton.model.finding import BlockedError
 from onebaton.model.losses import AcceptedLosses
-from onebaton.node.cutover.repair import Repaired, Row
+from onebaton.node.migration.repair import Repaired, Row
 from onebaton.node.service.service import HELD_S
 from onebaton.rollback.refusals import unknown_releases
 

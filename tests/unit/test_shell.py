@@ -12,8 +12,8 @@ import pytest
 from onebaton import shell
 from onebaton.config.schema import DatabaseConfig
 from onebaton.cutover.new_leader import LEAD_S
-from onebaton.node.cutover.new_nodes import NewNodes
 from onebaton.node.database import mariadb
+from onebaton.node.migration.new_nodes import NewNodes
 from onebaton.node.service.service import OnedService
 from onebaton.rollback.databases.machines import Machines
 
@@ -105,5 +105,5 @@ def test_timers_set_their_accuracy():
 
 
 def test_a_released_server_is_not_restarted_while_a_run_waits_for_its_election():
-    script = (PACKAGE / "node/cutover/release.sh").read_text()
+    script = (PACKAGE / "cutover/nodes/release.sh").read_text()
     assert int(re.search(r"--on-active=\D+(\d+)", script)[1]) > LEAD_S

@@ -13,6 +13,7 @@ from tests.fakes.simulated.tool import Tool, running_zone
 
 from onebaton import process, shell
 from onebaton.cloud.canary import RUNNING, Canary
+from onebaton.cutover.nodes import standby
 from onebaton.cutover.prepare import wait_until_candidate
 from onebaton.cutover.restart import start_servers, wait_until_serving
 from onebaton.errors import DeadlineError, OnebatonError, UnavailableError
@@ -22,7 +23,7 @@ from onebaton.localfiles import streaming
 from onebaton.model.node import SshTarget
 from onebaton.model.zone import Server
 from onebaton.node.access.script_errors import read_error
-from onebaton.node.cutover import rpc, standby
+from onebaton.node.migration import rpc
 from onebaton.platform.aws.adapter import AwsPlatform
 from onebaton.platform.aws.images import AwsImages
 from onebaton.renewal.adapter import SecretFiles
@@ -177,7 +178,7 @@ def script_details(commands: str, script: str) -> str:
 
 def test_a_stand_by_that_is_not_suspended_shows_the_error_of_systemctl():
     commands = "systemctl() { echo 'Failed to kill unit' >&2; return 1; }; seq() { echo 1; }"
-    script = shell.script("node/cutover/suspend.sh").replace("if is_suspended", "if false")
+    script = shell.script("cutover/nodes/suspend.sh").replace("if is_suspended", "if false")
     assert "Failed to kill unit" in script_details(commands, script)
 
 

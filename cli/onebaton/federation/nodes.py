@@ -14,9 +14,9 @@ from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
 from onebaton.model.zone import xmlrpc_endpoint
 from onebaton.node.access.ssh import SHORT_TIMEOUT_S
-from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S, NewNodes
-from onebaton.node.cutover.rpc import api_on_node
 from onebaton.node.database.mariadb import sql
+from onebaton.node.migration.new_nodes import LONG_TIMEOUT_S, NewNodes
+from onebaton.node.migration.rpc import api_on_node
 from onebaton.node.raft import raft_log
 
 #: On a leader: a directory for each ``delserver`` that it got, named after term and server id.

@@ -4,7 +4,7 @@
 : "${directory:?}" "${place:?}" "${tool:?}" "${address:?}" "${peer:?}" "${peer_keys:?}"
 : "${direction:?}"  # send or fetch
 : "${bases?}"  # directories on the target that may have earlier versions, a line each
-source ../node/cutover/ask_new_node.sh
+source ../node/access/ask_new_node.sh
 source ../node/access/errors.sh
 
 host_keys=$(mktemp) paths=$(mktemp)

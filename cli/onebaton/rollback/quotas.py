@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Sequence
 
 from onebaton.errors import OnebatonError
 from onebaton.model.node import SshTarget
-from onebaton.node.cutover.repair import Repaired, Row, by_subject, subject_of
+from onebaton.node.migration.repair import Repaired, Row, by_subject, subject_of
 from onebaton.rollback.methods import Switch
 from onebaton.util.lists import name_some
 

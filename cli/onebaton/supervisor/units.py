@@ -14,7 +14,7 @@ _OPTIONAL = tuple(f"opennebula-{name}.service" for name in ("flow", "gate", "for
 #: It starts with the hook manager.
 _KUBERNETES = "opennebula-ks.service"
 _SYSTEM = Path("/etc/systemd/system")
-#: While a planned step holds the server (``node/service/waiting.sh``, ``node/cutover/held.sh``).
+#: While a planned step holds the server (``node/service/waiting.sh``, ``cutover/nodes/held.sh``).
 _HELD = (Path("/run/onebaton-waiting"), _SYSTEM / f"{ONED}.d/91-onebaton-held.conf")
 #: The hook manager stays on a former leader while that has running drivers.
 _KEPT = Path(f"/run/systemd/system/{HOOK_MANAGER}.d")

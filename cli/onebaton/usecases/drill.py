@@ -5,11 +5,11 @@ from functools import partial
 
 from onebaton.clone.clone import CloneBuilder, noted
 from onebaton.context import Context
-from onebaton.cutover.rehearse import unanswered
 from onebaton.errors import OnebatonError, StepFailedError, UnavailableError
 from onebaton.model.world import World
 from onebaton.node.database.mariadb import NodeDatabase
 from onebaton.node.raft import raft_log
+from onebaton.rehearsal.rehearse import unanswered
 from onebaton.rollout.observed import choose_source
 from onebaton.rollout.steps.proof import require_parity_after_catch_up
 from onebaton.templates import moment

@@ -5,10 +5,10 @@ from dataclasses import dataclass
 
 from onebaton.context import Context
 from onebaton.cutover.duration import Durations
-from onebaton.cutover.rehearse import newest_rehearsal
 from onebaton.errors import OnebatonError
 from onebaton.model.cutover import CutoverRecord
 from onebaton.ports import Reporter
+from onebaton.rehearsal.rehearse import newest_rehearsal
 from onebaton.report import kept
 from onebaton.rollout.events import Event, Planned
 from onebaton.rollout.numbers import StepNumbers

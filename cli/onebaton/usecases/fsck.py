@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError
 from onebaton.model.node import SshTarget
-from onebaton.node.cutover.repair import by_subject, subject_of
+from onebaton.node.migration.repair import by_subject, subject_of
 from onebaton.usecases.locking import lock_zone
 from onebaton.usecases.observation import observe
 from onebaton.util.plural import plural

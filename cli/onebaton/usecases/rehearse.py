@@ -5,7 +5,6 @@ from functools import partial
 
 from onebaton.clone.clone import find_clones
 from onebaton.context import Context
-from onebaton.cutover.rehearse import Rehearsal, key_of, save_rehearsal
 from onebaton.definition.records import digest_overlay
 from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.health.check import CloudInputs
@@ -14,7 +13,8 @@ from onebaton.health.fault_checks import list_client_changes
 from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.model.losses import offer_losses
 from onebaton.model.node import ClonePhase, SshTarget
-from onebaton.node.cutover.isolation import pack_isolation
+from onebaton.rehearsal.isolation import pack_isolation
+from onebaton.rehearsal.rehearse import Rehearsal, key_of, save_rehearsal
 from onebaton.rollout.steps.step import Stopwatch
 from onebaton.usecases.change import begin_change, make_step_context, name_run
 from onebaton.usecases.clones import create_clone, remove_clone

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import onebaton
 from onebaton.context import Context
-from onebaton.cutover.rehearse import newest_rehearsal
 from onebaton.errors import RefusedError, UsageError
 from onebaton.model.world import World
 from onebaton.planner import PlanView, plan_roll
+from onebaton.rehearsal.rehearse import newest_rehearsal
 from onebaton.review.artefact import AnyArtefact, Artefact, essence
 from onebaton.review.compose import digest_rehearsal
 from onebaton.review.guard import PlanGuard, PlanInputs

@@ -11,8 +11,8 @@ from onebaton.model.cutover import CutoverRecord, CutoverState, RollbackMethod
 from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
 from onebaton.model.world import World
-from onebaton.node.cutover.repair import Repaired, Row
 from onebaton.node.database.mariadb import ClientEndedError, SqlError
+from onebaton.node.migration.repair import Repaired, Row
 from onebaton.operations.record import RecoveryRecord
 from onebaton.review.use import RollbackGuard
 from onebaton.rollback import losses, refusals

@@ -11,11 +11,11 @@ from dataclasses import dataclass
 from onebaton.concurrency.parallel import on_each
 from onebaton.context import Context
 from onebaton.cutover.finalize import Finalize
-from onebaton.cutover.rehearse import REPORTS
 from onebaton.definition.records import OVERLAYS
 from onebaton.errors import LockedError, OnebatonError
 from onebaton.image import catalogue
 from onebaton.model.node import Node, NodeState, SshTarget
+from onebaton.rehearsal.rehearse import REPORTS
 from onebaton.rollout.events import Event, Observed, StepBegun
 from onebaton.rollout.steps.provision import Provision
 from onebaton.rollout.steps.retire import Swap

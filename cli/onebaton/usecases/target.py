@@ -9,12 +9,12 @@ from onebaton.adoption.inventory import review_image
 from onebaton.backup.restore import restore_note
 from onebaton.config.packages import WEB_PACKAGES
 from onebaton.context import Context
-from onebaton.cutover.rehearse import newest_rehearsal
 from onebaton.errors import ConfigError, RefusedError
 from onebaton.image.inputs import list_inputs
 from onebaton.model.cutover import CutoverState
 from onebaton.model.image import UNKNOWN_SCHEMA, Image, short_name
 from onebaton.model.world import World
+from onebaton.rehearsal.rehearse import newest_rehearsal
 from onebaton.rollout.desired import CutoverOptions, DesiredState
 from onebaton.usecases.revision import Revisions
 from onebaton.util.lists import list_changes

@@ -7,7 +7,7 @@ from functools import partial
 
 from onebaton.errors import DeadlineError, StepFailedError
 from onebaton.node.config.onecfg import version_of
-from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S
+from onebaton.node.migration.new_nodes import LONG_TIMEOUT_S
 from onebaton.util.plural import plural
 from onebaton.views import EffectRow, WorkloadsView
 from onebaton.workloads.comparison import Comparison

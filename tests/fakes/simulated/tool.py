@@ -27,13 +27,13 @@ from onebaton.config.inventory import VerifyConfig
 from onebaton.config.load import load
 from onebaton.config.schema import ClusterConfig
 from onebaton.context import Context
-from onebaton.cutover.rehearse import key_of, save_rehearsal
 from onebaton.errors import OnebatonError
 from onebaton.image.catalogue import Catalogue
 from onebaton.model.image import Image
 from onebaton.model.secret import Secret
 from onebaton.model.world import World
 from onebaton.options import HostRequest, Options
+from onebaton.rehearsal.rehearse import key_of, save_rehearsal
 from onebaton.report import kept
 from onebaton.rollout import signals
 from onebaton.rollout.desired import DesiredState

@@ -56,7 +56,7 @@ def test_a_parameter_cannot_end_its_quotes_or_stand_for_another():
     assert r"table_schema = '\' :database' AND" in sql(
         "node/database/tables.sql", database="' :database"
     )
-    statements = sql("node/cutover/create_change_log.sql", change_log="a`; b")
+    statements = sql("node/migration/create_change_log.sql", change_log="a`; b")
     assert statements.startswith("DROP DATABASE IF EXISTS `a``; b`;")
 
 

@@ -5,8 +5,8 @@ from unittest.mock import Mock
 import pytest
 
 from onebaton.model.node import SshTarget
-from onebaton.node.cutover.new_nodes import read_onedb
-from onebaton.node.cutover.trial_copy import Migrations
+from onebaton.node.migration.new_nodes import read_onedb
+from onebaton.rehearsal.migrations import Migrations
 from onebaton.rollback.databases.fsck_findings import FsckResult
 from onebaton.rollback.databases.proof import Proof
 from onebaton.rollback.exemptions import exempt

@@ -8,8 +8,8 @@ from functools import cached_property
 from onebaton.errors import OnebatonError, StepFailedError
 from onebaton.model.federation import SHARED_TABLES
 from onebaton.model.node import SshTarget
-from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S
 from onebaton.node.drivers import stale_database
+from onebaton.node.migration.new_nodes import LONG_TIMEOUT_S
 from onebaton.node.raft import raft_log
 from onebaton.node.raft.row_sync import in_chunks
 from onebaton.rollback import protections, stale

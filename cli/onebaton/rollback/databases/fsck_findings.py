@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from onebaton.model.finding import Finding
-from onebaton.node.cutover.repair import subject_of
+from onebaton.node.migration.repair import subject_of
 from onebaton.rollback.exemptions import name_item, offer
 from onebaton.util.lists import name_some
 

@@ -8,8 +8,8 @@ from typing import Literal
 from onebaton import shell
 from onebaton.model.cutover import ONEDB_TIMEOUT_S
 from onebaton.model.node import SshTarget
-from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S, NewNodes
 from onebaton.node.database.mariadb import derive_name
+from onebaton.node.migration.new_nodes import LONG_TIMEOUT_S, NewNodes
 from onebaton.node.seeding.seed import dump_script
 from onebaton.node.seeding.seed_pipes import SeedByPipes
 from onebaton.ports import Reporter

@@ -5,7 +5,7 @@
 #   original   its own, after that exchange
 #   trial      a copy of the converted one, for the old release's oned and fsck
 : "${database:?}" "${converted:?}" "${original:?}" "${trial:?}"
-source ../../node/cutover/databases.sh
+source ../../node/migration/databases.sh
 source ../../node/database/sqlite.sh
 
 own_file=$(realpath -m "$sqlite_file")

@@ -15,10 +15,10 @@ from onebaton.concurrency.parallel import on_each
 from onebaton.model.cutover import ONEDB_TIMEOUT_S, OnedbRun
 from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
-from onebaton.node.cutover import onedb_output
-from onebaton.node.cutover.new_nodes import SHOWN_LINES, read_onedb
-from onebaton.node.cutover.trial_copy import POOLS, Migrations
+from onebaton.node.migration import onedb_output
+from onebaton.node.migration.new_nodes import SHOWN_LINES, read_onedb
 from onebaton.node.raft.row_sync import MariaDbReader, in_chunks
+from onebaton.rehearsal.migrations import POOLS, Migrations
 from onebaton.rollback.databases import fsck_findings
 from onebaton.rollback.databases.fsck_findings import WHOLE_CHECK, FsckResult
 from onebaton.rollback.databases.machines import Machines

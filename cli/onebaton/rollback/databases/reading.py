@@ -6,12 +6,12 @@ from dataclasses import replace
 from functools import partial
 
 from onebaton.concurrency.parallel import in_background
+from onebaton.cutover.nodes.databases import read_records_after
 from onebaton.model.cutover import ONEDB_TIMEOUT_S
 from onebaton.model.node import SshTarget
-from onebaton.node.cutover.databases import read_records_after
-from onebaton.node.cutover.new_nodes import NewNodes
 from onebaton.node.database.mariadb import Session, literal
 from onebaton.node.database.tables import Table, Tables, read_tables
+from onebaton.node.migration.new_nodes import NewNodes
 from onebaton.node.raft import raft_log
 from onebaton.node.raft.row_sync import MariaDbReader, in_chunks
 from onebaton.rollback.databases.written import Scope, add_written, key_of

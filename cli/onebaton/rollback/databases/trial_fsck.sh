@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # On an old server: run its `onedb fsck --dry` on the converted database. Prints what
-# node/cutover/onedb.sh prints.
-source ../../node/cutover/floating_leases.sh
+# node/migration/onedb.sh prints.
+source ../../node/migration/floating_leases.sh
 source trial.sh
 
 begin_trial "$converted"

@@ -13,7 +13,7 @@ from typing import Any
 from xml.etree.ElementTree import Element
 
 from onebaton.errors import DeadlineError, StepFailedError
-from onebaton.node.cutover.rpc import response_body
+from onebaton.node.migration.rpc import response_body
 from onebaton.process import Pipe
 from onebaton.workloads.model import Cloud, Journal, TrialError
 from onebaton.workloads.sandbox.settings import Login, Place

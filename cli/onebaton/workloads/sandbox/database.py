@@ -6,9 +6,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from onebaton.model.cutover import ONEDB_TIMEOUT_S
 from onebaton.model.federation import SHARED_TABLES
 from onebaton.model.node import SshTarget
-from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S, NewNodes
 from onebaton.node.database.mariadb import Names, derive_name, identifiers, literal, sql
 from onebaton.node.database.tables import Table, read_tables
+from onebaton.node.migration.new_nodes import LONG_TIMEOUT_S, NewNodes
 from onebaton.workloads.model import SERVICE, VM, Pool, Sample
 from onebaton.workloads.sandbox.settings import ACCOUNT, DIRECTORY, Place
 

@@ -9,10 +9,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Self
 
-from onebaton.node.cutover.change_log import notes_sql
-from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S
 from onebaton.node.database.mariadb import Names, Rows, Session, identifiers
 from onebaton.node.database.tables import Table, read_tables
+from onebaton.node.migration.change_log import notes_sql
+from onebaton.node.migration.new_nodes import LONG_TIMEOUT_S
 from onebaton.util.lists import grouped
 from onebaton.workloads.model import Change, Journal, RowKey
 

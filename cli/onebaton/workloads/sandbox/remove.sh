@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Remove the sandboxes of a node: their processes, files, databases, account and fence.
 : "${directory:?}" "${uids:?}" "${databases:?}" "${user:?}" "${account:?}"
-source ../../node/cutover/databases.sh
+source ../../node/migration/databases.sh
 
 [ -d "$directory" ] || exit 0
 kill_matching -U "$uids"

@@ -17,7 +17,7 @@ from onebaton.concurrency.parallel import in_background
 from onebaton.model.node import SshTarget
 from onebaton.node.access.archives import read_archive
 from onebaton.node.config.configuration import BASIS, Files, pack_files, read_files
-from onebaton.node.cutover.new_nodes import LONG_TIMEOUT_S, NewNodes
+from onebaton.node.migration.new_nodes import LONG_TIMEOUT_S, NewNodes
 from onebaton.ports import Reporter
 from onebaton.workloads.model import Cloud, Sample
 from onebaton.workloads.sandbox import database

@@ -1,0 +1,19 @@
+# shellcheck shell=bash
+# After after_s seconds, ask the next leader's machine which generation serves, and act on that.
+: "${after_s:?}" "${successor:?}"
+# Scripts: to decide there, and for each decision on this machine.
+: "${decide:?}" "${if_released:?}" "${if_aborted:?}"
+source ../../node/access/ask_new_node.sh
+
+set -uo pipefail
+sleep "$after_s"
+until decision=$(ask <<< "$decide") && [ -n "$decision" ]; do
+  echo "$successor does not report whether it serves: this server stays down until it does"
+  sleep 5
+done
+echo "the cut to $successor is $decision"
+case $decision in
+  released) bash -euo pipefail -c "$if_released";;
+  given-up) bash -euo pipefail -c "$if_aborted";;
+esac
+rm -f /var/lib/onebaton/return /var/lib/onebaton-cut/host-keys

@@ -1,0 +1,55 @@
+"""Calls ``oned`` from its own node, where no fence or firewall is in the way."""
+
+import re
+
+from onebaton.errors import DeadlineError
+from onebaton.model.node import SshTarget
+from onebaton.model.secret import Secret
+from onebaton.node.migration.new_nodes import NewNodes
+from onebaton.zone.api import FailedCallError, OneZone
+
+#: For one request to the held ``oned``.
+ASK_TIMEOUT_S = 5.0
+
+
+def post_on_node(
+    nodes: NewNodes, host: SshTarget, body: bytes, timeout_s: float, before: str = ":"
+) -> bytes:
+    """``before`` is a command that runs once the request can be sent."""
+    head = (
+        f"POST /RPC2 HTTP/1.0\r\nHost: localhost:{nodes.port}\r\nContent-Type: text/xml\r\n"
+        f"Content-Length: {len(body)}\r\nConnection: close\r\n\r\n"
+    )
+    # The request goes through standard input, because it contains a password.
+    text = (
+        f"IFS= read -r -d '' request; exec 3<>/dev/tcp/127.0.0.1/{nodes.port}; {before}; "
+        'printf %s "$request" >&3; cat <&3'
+    )
+    stdin, what = head.encode() + body + b"\0", "asking oned"
+    done = nodes.ssh.run(host, text, stdin=stdin, timeout_s=timeout_s, what=what, check=False)
+    return response_body(done.stdout)
+
+
+def api_on_node(nodes: NewNodes, host: SshTarget, session: Secret, *, before: str = ":") -> OneZone:
+    """Its calls take any ``endpoint``, which only appears in messages."""
+
+    def post(_endpoint: str, body: bytes) -> bytes:
+        try:
+            return post_on_node(nodes, host, body, ASK_TIMEOUT_S, before)
+        except DeadlineError as error:
+            raise FailedCallError(error.message) from None
+
+    return OneZone(session, zone_id=nodes.zone_id, post=post)
+
+
+def response_body(answer: str) -> bytes:
+    """The body of an HTTP response; FailedCallError if it is incomplete or reports a failure."""
+    if not answer:
+        raise FailedCallError("the connection was refused")
+    head, _, body = answer.replace("\r\n", "\n").partition("\n\n")
+    status = head.partition("\n")[0]
+    if not re.fullmatch(r"HTTP/1\.\d 200\b.*", status):
+        raise FailedCallError(f"it answered with {status[:40]!r}")
+    if not body.rstrip().endswith("</methodResponse>"):
+        raise FailedCallError("it closed the connection before the response was complete")
+    return body.encode()
