@@ -26,6 +26,7 @@ from onebaton.federation.nodes import SshFederatedNodes
 from onebaton.federation.ports import FederatedNodes, FederationApi
 from onebaton.federation.role import Role
 from onebaton.federation.slave import Slave
+from onebaton.frontends import SshFrontEnds
 from onebaton.image.catalogue import Catalogue
 from onebaton.jobs.adapter import SshJobs
 from onebaton.localfiles.adapter import SshDisks
@@ -41,7 +42,6 @@ from onebaton.model.zone import RaftState, xmlrpc_endpoint
 from onebaton.node.access.names import ServerNames, names_note
 from onebaton.node.access.ssh import Ssh
 from onebaton.node.drivers.hypervisors import SshHypervisors
-from onebaton.node.frontend import SshFrontEnds
 from onebaton.node.inspection.facts import Examiner
 from onebaton.node.lock_files import SshLockFiles
 from onebaton.node.migration.new_nodes import NewNodes
@@ -80,9 +80,9 @@ from onebaton.zone.settle import ELECTION_TIMEOUTS, SILENCE_S, ObservationRetry
 
 if TYPE_CHECKING:
     from onebaton.cloud.guard import Cloud
+    from onebaton.configuration.overlay.in_effect import NodeOverlays
     from onebaton.hypervisors.ports import HostMachines, HostPool
     from onebaton.inspector import Inspector
-    from onebaton.node.config.overlay.in_effect import NodeOverlays
     from onebaton.operations.handover.driver_results import DriverResults, Run
     from onebaton.operations.handover.ports import Drivers
     from onebaton.operations.ports import Operations
@@ -492,7 +492,7 @@ class Context(contextlib.ExitStack):
 
     @cached_property
     def overlays(self) -> "NodeOverlays":
-        from onebaton.node.config.overlay.in_effect import NodeOverlays
+        from onebaton.configuration.overlay.in_effect import NodeOverlays
 
         return NodeOverlays(self.ssh, self.config, self.reporter, self.clock)
 

@@ -4,15 +4,15 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from onebaton.adoption import inventory
+from onebaton.configuration.changes import Edited
+from onebaton.configuration.edits import NodeEdits, read_edits
+from onebaton.configuration.references import find_references
 from onebaton.definition.records import Definition
 from onebaton.definition.unrecorded import UnrecordedNodes
 from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
 from onebaton.model.references import Reference
 from onebaton.node.adapter import NodeAdapter
-from onebaton.node.config.configuration import Edited
-from onebaton.node.config.edits import NodeEdits, read_edits
-from onebaton.node.inspection.references import find_references
 from onebaton.rollback.edits.search import EditSearch
 
 

@@ -22,6 +22,7 @@ from tests.integration.cutover_ports import CutoverPorts
 from tests.integration.frontend_lab import endpoint, front_ends
 
 from onebaton.config.schema import DatabaseConfig
+from onebaton.configuration.changes import IMAGE_ARCHIVE
 from onebaton.context import SystemClock
 from onebaton.errors import UnavailableError
 from onebaton.model.facts import ConfigChange
@@ -29,7 +30,6 @@ from onebaton.model.image import Schema
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
 from onebaton.model.zone import RaftState, Server
-from onebaton.node.config.configuration import IMAGE_ARCHIVE
 from onebaton.node.migration.new_nodes import NewNodes
 from onebaton.ports import Clock, FrontEnds, ZoneApi
 from onebaton.zone.api import OneZone

@@ -22,11 +22,11 @@ from tests.fakes.reporter import ListReporter
 
 from onebaton.config.schema import SshConfig
 from onebaton.context import SystemClock
+from onebaton.frontends import SshFrontEnds
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
 from onebaton.model.zone import Server, Vip
 from onebaton.node.access.ssh import Ssh
-from onebaton.node.frontend import SshFrontEnds
 from onebaton.node.seeding.seed_pipes import SeedByPipes
 from onebaton.platform.podman.images import Podman, PodmanBuild
 

@@ -17,12 +17,12 @@ from onebaton.cloud.checks import find_failures, passed
 from onebaton.cloud.probe import Probe, Targets
 from onebaton.cloud.surface import Surface
 from onebaton.config.inventory import InventoryConfig
+from onebaton.configuration.carried import read_paths
+from onebaton.configuration.firewall import apply_firewall
 from onebaton.context import SystemClock
 from onebaton.errors import ConfigError
 from onebaton.jobs.adapter import SshJobs
 from onebaton.jobs.rules import describe_jobs
-from onebaton.node.config.carried import read_paths
-from onebaton.node.config.firewall import apply_firewall
 from onebaton.rehearsal.isolation import NodeIsolation
 
 pytestmark = [pytest.mark.integration, pytest.mark.long]

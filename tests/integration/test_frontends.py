@@ -23,12 +23,12 @@ from tests.integration.frontend_lab import (
     wait_for,
 )
 
+from onebaton.configuration.changes import IMAGE_ARCHIVE
 from onebaton.errors import RefusedError, StepFailedError, UnavailableError
 from onebaton.model.image import Schema
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
 from onebaton.model.zone import Server
-from onebaton.node.config.configuration import IMAGE_ARCHIVE
 from onebaton.node.drivers.stale_database import find_misplaced_vms
 from onebaton.node.inspection.facts import facts_script
 from onebaton.process import ProgramError

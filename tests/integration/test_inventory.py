@@ -18,9 +18,9 @@ from onebaton.cloud.checks import find_failures, passed
 from onebaton.cloud.probe import Probe, Targets
 from onebaton.config.inventory import InventoryConfig
 from onebaton.config.yaml_file import YamlFile
+from onebaton.configuration.changes import IMAGE_ARCHIVE
+from onebaton.frontends import SshFrontEnds
 from onebaton.model.node import SshTarget
-from onebaton.node.config.configuration import IMAGE_ARCHIVE
-from onebaton.node.frontend import SshFrontEnds
 from onebaton.node.service.oned_log import read_logs
 
 pytestmark = pytest.mark.integration

@@ -15,6 +15,7 @@ from tests.integration.test_inventory import KEEP_CONFIGURATION, with_fates
 
 from onebaton import shell
 from onebaton.config.inventory import InventoryConfig
+from onebaton.configuration.edits import PASSED_ON_PATTERN
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.localfiles.adapter import HIDING_SCRIPT, SshDisks
 from onebaton.localfiles.choices import Choices
@@ -22,7 +23,6 @@ from onebaton.localfiles.model import Entry
 from onebaton.localfiles.mover import Mover
 from onebaton.localfiles.notes import FileNotes
 from onebaton.localfiles.surveying import Machines as Zone
-from onebaton.node.config.edits import PASSED_ON_PATTERN
 from onebaton.node.database.mariadb import NodeDatabase
 from onebaton.rollout.steps.files import FileHandOver
 

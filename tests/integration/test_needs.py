@@ -13,7 +13,7 @@ from onebaton.adoption.proposal import fetch_baked
 from onebaton.cloud.checks import find_failures, passed
 from onebaton.cloud.probe import Probe, Targets
 from onebaton.config.inventory import InventoryConfig
-from onebaton.node.config.configuration import IMAGE_ARCHIVE
+from onebaton.configuration.changes import IMAGE_ARCHIVE
 from onebaton.node.database.mariadb import NodeDatabase, literal
 
 pytestmark = pytest.mark.integration

@@ -9,9 +9,9 @@ from tests.fakes.certificates import issue
 from tests.integration.frontend_lab import Lab, front_ends, wait_for
 
 from onebaton.config.inventory import InventoryConfig
+from onebaton.configuration.overlay.check import OverlayCheck
+from onebaton.configuration.overlay.model import Entry
 from onebaton.errors import RefusedError, StepFailedError
-from onebaton.node.config.overlay.model import Entry
-from onebaton.node.config.overlay.trial import OverlayTrial
 from onebaton.node.state_copy import StateCopies
 from onebaton.renewal.adapter import SecretFiles
 from onebaton.renewal.certificates import list_serials
@@ -90,7 +90,7 @@ def test_a_hook_is_checked_and_not_run(lab: Lab, program):
 
     def check(text: str) -> None:
         write(lab, host, f"/{name}", text.encode())
-        open_adapter(lab, OverlayTrial).run({name: Entry(text)}, [name], host)
+        open_adapter(lab, OverlayCheck).run({name: Entry(text)}, [name], host)
 
     check(f"#!{program}\nfails_if_it_runs\n")
     with pytest.raises(RefusedError, match=f"{name}:3: syntax error") as refused:

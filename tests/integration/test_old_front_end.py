@@ -11,7 +11,7 @@ import pytest
 from tests.cases import read_case
 
 from onebaton import shell
-from onebaton.node.inspection.references import parse_references
+from onebaton.configuration.references import parse_references
 
 pytestmark = pytest.mark.integration
 
@@ -87,7 +87,7 @@ class FrontEnd:
     def references(self) -> dict[str, tuple[str, bool]]:
         """The target of each, and whether the rollout moves it."""
         names = f"{ADDRESS} one one.example"
-        output = self.run("node/inspection/references.sh", names=names, database="opennebula")
+        output = self.run("configuration/references.sh", names=names, database="opennebula")
         return {one.what: (one.target, not one.remedy) for one in parse_references(output, VIP)}
 
     def misfits(self) -> list[list[str]]:

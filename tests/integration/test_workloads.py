@@ -6,7 +6,7 @@ import pytest
 from tests.fakes.cluster_config import cluster_config
 from tests.integration.frontend_lab import Lab, found_zone, front_ends
 
-from onebaton.node.config.hardware import FILE
+from onebaton.configuration.hardware import FILE
 from onebaton.node.database.mariadb import literal
 from onebaton.node.migration.new_nodes import NewNodes
 from onebaton.views import WorkloadsView

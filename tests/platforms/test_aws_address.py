@@ -12,7 +12,7 @@ import pytest
 from tests.integration.ec2_cloud import Cloud, cloud
 from tests.integration.metadata import metadata_service
 
-from onebaton.node.config.oned_conf import AWS_COMMAND
+from onebaton.node.oned_conf import AWS_COMMAND
 from onebaton.templates import part
 
 pytestmark = pytest.mark.integration

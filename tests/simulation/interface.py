@@ -19,6 +19,7 @@ from onebaton.clone.clone import Clone
 from onebaton.clone.scrub import _Rules
 from onebaton.cloud.baseline import Baseline
 from onebaton.config.load import schema as settings_schema
+from onebaton.configuration.overlay.model import Applied
 from onebaton.definition.records import NodeRecord
 from onebaton.errors import Status
 from onebaton.health.doctor import DoctorView
@@ -32,7 +33,6 @@ from onebaton.main import COMMANDS
 from onebaton.model.cutover import CutoverRecord
 from onebaton.model.image import Image
 from onebaton.model.node import SshTarget
-from onebaton.node.config.overlay.model import Applied
 from onebaton.operations.handover.model import KeptDrivers
 from onebaton.operations.record import RecoveryRecord
 from onebaton.planner import PlanView

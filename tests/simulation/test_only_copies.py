@@ -16,7 +16,7 @@ from onebaton.errors import DeadlineError, LockedError, RefusedError
 from onebaton.localfiles.removal import RemovalGuard
 from onebaton.localfiles.usage import Usage
 from onebaton.model.facts import ConfigChange
-from onebaton.node.config.oned_conf import ConfigSyntaxError
+from onebaton.node.oned_conf import ConfigSyntaxError
 from onebaton.rollout.steps.files import FileHandOver
 
 

@@ -11,9 +11,9 @@ from tests.fakes.desired import desired
 from tests.fakes.simulated.commands import Commands, commands, simulate
 from tests.fakes.simulated.cutover import NEXT
 from tests.fakes.simulated.divergence import edit, lose_write, stop
+from tests.fakes.simulated.migrations import FakeMigrations, FakeMigrator
 from tests.fakes.simulated.reversal import UNSUPPORTED
 from tests.fakes.simulated.tool import running_zone
-from tests.fakes.simulated.migrations import FakeMigrations, FakeMigrator
 from tests.simulation.test_day_two import write_oned_conf
 from tests.simulation.test_rollback_cloud import lack_hook
 from tests.simulation.test_workloads import ACCEPTED, BROKEN, FakeTrials

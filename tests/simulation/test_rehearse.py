@@ -9,9 +9,9 @@ from tests.fakes.desired import desired, image
 from tests.fakes.reporter import ListReporter
 from tests.fakes.simulated import cluster as simulated
 from tests.fakes.simulated.cluster import TRAFFIC, SimulatedCluster, let_die
+from tests.fakes.simulated.migrations import FakeMigrations, FakeMigrator
 from tests.fakes.simulated.raft import endpoint
 from tests.fakes.simulated.tool import OLD, Tool
-from tests.fakes.simulated.migrations import FakeMigrations, FakeMigrator
 
 from onebaton.cloud.checks import make_failure
 from onebaton.errors import RefusedError, StepFailedError

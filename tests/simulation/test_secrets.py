@@ -9,10 +9,11 @@ from tests.fakes.simulated.tool import running_zone
 from tests.fakes.simulated.upkeep import SERVER_PASSWORD, NoSecretFiles
 
 from onebaton.adoption.update import Update
+from onebaton.configuration.changes import Edited
+from onebaton.configuration.overlay.fetch import ServerFiles
 from onebaton.context import Context
 from onebaton.errors import UnavailableError
-from onebaton.node.config.configuration import Edited, File
-from onebaton.node.config.overlay.fetch import ServerFiles
+from onebaton.node.files import File
 
 HOOKS = "var/lib/one/remotes/hooks"
 ENCODED = base64.b64encode(SERVER_PASSWORD.encode()).decode()

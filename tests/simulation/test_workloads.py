@@ -8,8 +8,8 @@ import pytest
 from tests.fakes.desired import desired
 from tests.fakes.simulated.commands import Commands, commands, simulate
 from tests.fakes.simulated.cutover import NEXT, assert_served_by_the_old
-from tests.fakes.simulated.tool import running_zone
 from tests.fakes.simulated.migrations import FakeMigrations, FakeMigrator
+from tests.fakes.simulated.tool import running_zone
 
 from onebaton.views import EffectRow, WorkloadsView
 

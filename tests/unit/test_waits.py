@@ -203,6 +203,6 @@ def test_a_service_that_fails_its_trial_shows_its_state(tmp_path, state, text):
       esac
     }}"""
     script = shell.script(
-        "node/config/overlay/try_service.sh", service="gate", file=file, vips="192.0.2.1"
+        "configuration/overlay/try_service.sh", service="gate", file=file, vips="192.0.2.1"
     ).replace("/var/lib/one/.one/oneflow_auth", str(file))
     assert text in script_details(commands, script)

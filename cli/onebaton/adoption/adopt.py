@@ -22,6 +22,15 @@ from onebaton.config.overlay import DEFAULT_DIRECTORY, OverlayConfig
 from onebaton.config.schema import SshConfig
 from onebaton.config.starter import write_module, write_new
 from onebaton.config.types import SecretSource
+from onebaton.configuration.edits import read_edits
+from onebaton.configuration.hardware import declare_hardware
+from onebaton.configuration.overlay.directory import read_overlay, write_overlay
+from onebaton.configuration.overlay.fetch import (
+    ServerFiles,
+    advise_review,
+    fetch_edits,
+    list_fetched_scripts,
+)
 from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
@@ -29,15 +38,6 @@ from onebaton.model.secret import Secret
 from onebaton.model.zone import version_key
 from onebaton.node.access.names import ServerNames
 from onebaton.node.access.ssh import Ssh
-from onebaton.node.config.edits import read_edits
-from onebaton.node.config.hardware import declare_hardware
-from onebaton.node.config.overlay.directory import read_overlay, write_overlay
-from onebaton.node.config.overlay.fetch import (
-    ServerFiles,
-    advise_review,
-    fetch_edits,
-    list_fetched_scripts,
-)
 from onebaton.ports import Reporter
 from onebaton.state.secrets import resolve
 from onebaton.util.plural import plural

@@ -12,7 +12,7 @@ from onebaton.adoption.item import Item
 from onebaton.adoption.scan import Entry, Scan
 from onebaton.adoption.software import SERVES_A_BRIDGE, Software
 from onebaton.config.inventory import can_move, is_below
-from onebaton.node.config.carried import debian_path, is_link_directory
+from onebaton.configuration.carried import debian_path, is_link_directory
 from onebaton.node.inspection.listening import OPENNEBULA_UNITS
 from onebaton.util.lists import grouped
 

@@ -12,9 +12,9 @@ from onebaton import shell
 from onebaton.model.facts import RaftHook
 from onebaton.model.node import SshTarget
 from onebaton.model.topology import read_topology
+from onebaton.node import oned_conf
 from onebaton.node.access.answers import parse_or_raise
 from onebaton.node.access.ssh import Ssh
-from onebaton.node.config import oned_conf
 
 #: The first query of a large database on a cold disk may take minutes.
 TIMEOUT_S = 300.0

@@ -3,7 +3,7 @@
 # Passwords stay on the machine.
 : "${managed:?}"  # names of the statements of oned.conf that onebaton sets
 : "${reached?}"  # the address that the operator named
-source ../node/config/read_conf.sh
+source ../node/inspection/read_conf.sh
 source ../node/database/sql.sh
 source ../node/inspection/packages.sh
 source ../node/inspection/topology.sh

@@ -21,6 +21,9 @@ from onebaton.config.kvm import KvmConfig
 from onebaton.config.packages import is_removed
 from onebaton.config.podman import PodmanConfig
 from onebaton.config.schema import ClusterConfig
+from onebaton.configuration.carried import debian_path, read_paths
+from onebaton.configuration.changes import has_digest
+from onebaton.configuration.overlay.secret_scanner import SecretScanner
 from onebaton.definition.settings import list_items
 from onebaton.errors import ConfigError
 from onebaton.image import baked
@@ -28,9 +31,7 @@ from onebaton.model.facts import Undecided, Unknown
 from onebaton.model.node import SshTarget
 from onebaton.node.access.answers import query_each
 from onebaton.node.access.ssh import Ssh
-from onebaton.node.config.carried import debian_path, read_paths
-from onebaton.node.config.configuration import File, has_digest, read_files
-from onebaton.node.config.overlay.secret_scanner import SecretScanner
+from onebaton.node.files import File, read_files
 from onebaton.util.lists import grouped, name_some
 
 #: How many items of a group a message names.

@@ -16,7 +16,7 @@ from onebaton.adoption.services import list_unit_files
 from onebaton.adoption.software import Software
 from onebaton.config.inventory import Fate, can_move, is_below
 from onebaton.config.packages import REMOVED_PORTS, describe_removal, is_removed
-from onebaton.node.config.carried import debian_path
+from onebaton.configuration.carried import debian_path
 from onebaton.util.lists import grouped, name_some
 
 #: The origins of the references in OpenNebula's own settings, and in its objects and their drivers.

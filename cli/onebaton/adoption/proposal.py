@@ -12,10 +12,10 @@ from onebaton.adoption.inventory import by_name, describe
 from onebaton.adoption.item import Item
 from onebaton.config.inventory import DeclaredConfig, InventoryConfig, covers
 from onebaton.config.starter import LINE, render_value
+from onebaton.configuration.carried import read_paths
 from onebaton.errors import writing
 from onebaton.model.node import SshTarget
 from onebaton.node.access.ssh import Ssh
-from onebaton.node.config.carried import read_paths
 
 #: The section's lists, in output order.
 _DECLARED = [f"declared.{name}" for name in DeclaredConfig.model_fields]

@@ -15,6 +15,9 @@ from onebaton.adoption.hypervisors import Candidate
 from onebaton.adoption.inventory import Inventory, take
 from onebaton.adoption.solo import Solo, survey_solo
 from onebaton.concurrency.parallel import on_all
+from onebaton.configuration.overlay.secret_scanner import SecretScanner
+from onebaton.configuration.references import find_references
+from onebaton.configuration.secrets import read_passwords
 from onebaton.cutover.rules import too_old
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError
 from onebaton.model.facts import FrontEndFacts, Unknown
@@ -28,10 +31,7 @@ from onebaton.node.access.answers import query_each
 from onebaton.node.access.names import resolve_locally
 from onebaton.node.access.script_errors import CORRUPT, explain_failure, read_error
 from onebaton.node.access.ssh import Ssh
-from onebaton.node.config.overlay.secret_scanner import SecretScanner
-from onebaton.node.config.secrets import read_passwords
 from onebaton.node.inspection.facts import facts_script, parse_facts
-from onebaton.node.inspection.references import find_references
 from onebaton.ports import Reporter, ZoneApi
 from onebaton.rollout.gates import bound_finding
 

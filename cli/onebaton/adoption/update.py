@@ -8,10 +8,10 @@ from pathlib import Path
 from onebaton.adoption import proposal
 from onebaton.adoption.inventory import take, without_fate
 from onebaton.config.schema import ClusterConfig
+from onebaton.configuration.overlay.secret_scanner import SecretScanner
 from onebaton.errors import UnavailableError
 from onebaton.model.node import SshTarget
 from onebaton.node.access.ssh import Ssh
-from onebaton.node.config.overlay.secret_scanner import SecretScanner
 
 
 @dataclass(frozen=True, slots=True)

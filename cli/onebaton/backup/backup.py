@@ -19,12 +19,12 @@ from onebaton.config.kvm import KvmConfig
 from onebaton.config.podman import PodmanConfig
 from onebaton.config.schema import ModuleConfig, PlatformConfig
 from onebaton.errors import UnavailableError
+from onebaton.frontends import SshFrontEnds
 from onebaton.model.node import SshTarget
 from onebaton.model.world import Member, World
 from onebaton.model.zone import EMPTY_LOG_INDEX
-from onebaton.node.config.configuration import File, pack_files
 from onebaton.node.database.mariadb import NodeDatabase
-from onebaton.node.frontend import SshFrontEnds
+from onebaton.node.files import File, pack_files
 from onebaton.node.seeding.seed import dump_script
 from onebaton.ports import Store
 from onebaton.rollout.observed import choose_source

@@ -13,12 +13,12 @@ from onebaton.backup.backup import CARRIED_FILE, CONFIGURATION_FILE, SECRETS_FIL
 from onebaton.backup.restic import Restic
 from onebaton.concurrency.parallel import on_each
 from onebaton.errors import RefusedError, StepFailedError
+from onebaton.frontends import FrontEndFiles, SshFrontEnds
 from onebaton.model.node import Node, NodeSpec, NodeState, SshTarget
 from onebaton.model.zone import Server, grpc_endpoint
-from onebaton.node.config.configuration import read_files
 from onebaton.node.database.mariadb import NodeDatabase, derive_name
 from onebaton.node.drivers.stale_database import LOST_IDS, find_misplaced_vms
-from onebaton.node.frontend import FrontEndFiles, SshFrontEnds
+from onebaton.node.files import read_files
 from onebaton.node.raft import raft_log
 from onebaton.node.seeding.seed_pipes import Dump, SeedByPipes
 from onebaton.ports import Store

@@ -22,13 +22,13 @@ from onebaton.clone.scrub import (
     ScrubRule,
     TableChange,
 )
+from onebaton.configuration.carried import read_paths
+from onebaton.configuration.secrets import write_auth
 from onebaton.model.facts import HOOKS
 from onebaton.model.node import SshTarget
 from onebaton.model.zone import GRPC_PORT
 from onebaton.node.access.reachability import find_reachable
 from onebaton.node.access.ssh import Ssh
-from onebaton.node.config.carried import read_paths
-from onebaton.node.config.secrets import write_auth
 from onebaton.node.database.mariadb import Database, NodeDatabase
 from onebaton.node.seeding.seed_pipes import Dump, SeedByPipes
 from onebaton.ports import Reporter

@@ -119,7 +119,7 @@ class ScrubRule(Section):
         return self
 
 
-#: The driver that ``node/config/simulation.py`` provides.
+#: The driver that ``configuration/simulation.py`` provides.
 DUMMY = b"dummy"
 #: STATE of a disabled marketplace.
 MARKET_DISABLED = b"1"

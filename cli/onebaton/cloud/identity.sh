@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Print the name by which hypervisors log in to this machine, after "set" if oned.conf is final, or
 # after "planned" if onebaton has yet to write it. Then the machine's public ssh host keys.
-source ../node/config/read_conf.sh
+source ../node/inspection/read_conf.sh
 
 if [ -e /var/lib/onebaton/first-boot.done ] && [ ! -e /var/lib/onebaton/cluster ]; then
   conf=/etc/one/oned.conf

@@ -15,12 +15,12 @@ from onebaton.cloud.monitors import Monitor, run_monitors
 from onebaton.cloud.storage import Directory, parse_directories
 from onebaton.config.podman import PodmanConfig
 from onebaton.config.schema import ClusterConfig
+from onebaton.configuration.carried import with_rpm_places
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
 from onebaton.node.access.answers import parse_or_raise
 from onebaton.node.access.ssh import Ssh
-from onebaton.node.config.carried import with_rpm_places
-from onebaton.node.config.oned_conf import choose_hostname
+from onebaton.node.oned_conf import choose_hostname
 from onebaton.util.lists import grouped
 
 #: Logins at a time. Each is one ``ssh``, so this bounds the memory on the front-end.

@@ -2,7 +2,7 @@
 # Point the vendor's Prometheus and Alertmanager on this server at the zone's current servers.
 : "${zone_id:?}" "${peers?}"  # addresses of the other servers, separated by blanks
 source ../node/access/errors.sh
-source ../node/config/checkers.sh
+source ../configuration/checkers.sh
 
 # A service that runs is left alone if it would not start again.
 require_valid() {

@@ -4,7 +4,7 @@
 : "${database:?}"
 source ../node/inspection/objects.sh
 source ../node/database/sqlite.sh
-source ../node/config/own_zone.sh
+source ../node/inspection/own_zone.sh
 
 zone=$(federated_zone_id)
 own=${zone:+"WHERE EXTRACTVALUE(body, '/MARKETPLACE/ZONE_ID') = '$zone'"}

@@ -4,8 +4,8 @@ import re
 from collections.abc import Mapping
 from dataclasses import replace
 
-from onebaton.node.config.overlay.model import SERVICES, Overlay, syntax_of
-from onebaton.node.config.overlay.syntax import MINUS, REFERENCE, hide_minus
+from onebaton.configuration.overlay.model import SERVICES, Overlay, syntax_of
+from onebaton.configuration.settings.syntax import MINUS, REFERENCE, hide_minus
 
 
 def fit_to_clone(overlay: Overlay, addresses: Mapping[str, str]) -> Overlay:

@@ -3,10 +3,10 @@
 import difflib
 from collections.abc import Iterator
 
+from onebaton.configuration.overlay.model import Entry
+from onebaton.configuration.overlay.secret_scanner import SecretScanner
 from onebaton.definition.records import Definition
 from onebaton.definition.settings import DECLARED
-from onebaton.node.config.overlay.model import Entry
-from onebaton.node.config.overlay.secret_scanner import SecretScanner
 from onebaton.util.lists import list_changes
 from onebaton.util.plural import plural
 

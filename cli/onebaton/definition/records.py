@@ -10,13 +10,13 @@ from functools import cached_property
 
 from onebaton.config.schema import ClusterConfig
 from onebaton.config.types import SecretSource
+from onebaton.configuration.inherit import NodeSources
+from onebaton.configuration.overlay.directory import read_overlay
+from onebaton.configuration.overlay.model import Entry, Overlay
 from onebaton.definition.clones import fit_to_clone
 from onebaton.definition.settings import list_items, list_settings
 from onebaton.model.node import Node, NodeSpec, SshTarget
 from onebaton.model.secret import Secret
-from onebaton.node.config.inherit import NodeSources
-from onebaton.node.config.overlay.directory import read_overlay
-from onebaton.node.config.overlay.model import Entry, Overlay
 from onebaton.ports import Store
 from onebaton.state.store import Note, digest_of
 

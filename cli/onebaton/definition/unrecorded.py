@@ -7,12 +7,12 @@ from collections.abc import Iterator
 
 from onebaton.config.podman import HostVolume, PodmanConfig
 from onebaton.config.schema import ClusterConfig
+from onebaton.configuration.overlay.model import Applied
 from onebaton.definition.records import Definition
 from onebaton.definition.settings import DECLARED, list_settings
 from onebaton.model.node import SshTarget
 from onebaton.node.access.answers import parse_or_raise
 from onebaton.node.adapter import NodeAdapter
-from onebaton.node.config.overlay.model import Applied
 from onebaton.util.lists import group_rows
 
 Rows = dict[str, list[list[str]]]

@@ -2,12 +2,12 @@
 
 from collections.abc import Iterator, Sequence
 
+from onebaton.configuration.carried import STOPPED_JOB, debian_path, read_paths
 from onebaton.jobs.rules import Job, is_taken_over
 from onebaton.model.node import SshTarget
 from onebaton.node.access.answers import parse_or_raise
 from onebaton.node.adapter import NodeAdapter
-from onebaton.node.config.carried import STOPPED_JOB, debian_path, read_paths
-from onebaton.node.config.configuration import read_files
+from onebaton.node.files import read_files
 from onebaton.templates import part
 
 TIMEOUT_S = 60.0

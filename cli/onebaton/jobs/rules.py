@@ -5,9 +5,9 @@ from typing import NamedTuple
 
 from onebaton.adoption.services import is_harmless
 from onebaton.config.inventory import InventoryConfig
+from onebaton.configuration.carried import debian_path
 from onebaton.model.node import SshTarget
 from onebaton.model.world import Member, World
-from onebaton.node.config.carried import debian_path
 from onebaton.util.lists import grouped
 
 

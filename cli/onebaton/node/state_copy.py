@@ -6,7 +6,7 @@ from onebaton.model.node import SshTarget
 from onebaton.node.access.answers import parse_or_raise
 from onebaton.node.access.archives import TIMEOUT_S, read_archive
 from onebaton.node.adapter import NodeAdapter
-from onebaton.node.config.configuration import File, pack_files, read_files
+from onebaton.node.files import File, pack_files, read_files
 
 _ARCHIVE = "/var/lib/onebaton/state.tar"
 

@@ -5,7 +5,7 @@ from urllib.parse import urlsplit
 from onebaton.config.schema import ClusterConfig
 from onebaton.model.node import SshTarget
 from onebaton.node.adapter import NodeAdapter
-from onebaton.node.config.configuration import File, pack_files
+from onebaton.node.files import File, pack_files
 from onebaton.templates import part, render_template
 
 _UNIT = "onebaton-isolation.service"

@@ -19,7 +19,7 @@ from onebaton.errors import StepFailedError
 from onebaton.model.cutover import OnedbRun
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
-from onebaton.node.config import oned_conf
+from onebaton.node import oned_conf
 from onebaton.node.database.mariadb import derive_name, rehearsal_names, sql
 from onebaton.node.database.tables import Table, read_tables
 from onebaton.node.migration.change_log import delete_sql

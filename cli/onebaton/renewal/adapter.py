@@ -4,6 +4,8 @@ from base64 import b64decode
 from collections.abc import Collection
 
 from onebaton.concurrency.waiting import Pending, wait_for
+from onebaton.configuration.overlay.model import SERVICES
+from onebaton.configuration.secrets import read_passwords
 from onebaton.errors import StepFailedError
 from onebaton.model.facts import ServedCertificate
 from onebaton.model.node import SshTarget
@@ -11,9 +13,7 @@ from onebaton.model.secret import Secret
 from onebaton.node.access.answers import parse_or_raise
 from onebaton.node.access.archives import read_archive
 from onebaton.node.adapter import NodeAdapter
-from onebaton.node.config.configuration import Files, pack_files, read_files
-from onebaton.node.config.overlay.model import SERVICES
-from onebaton.node.config.secrets import read_passwords
+from onebaton.node.files import Files, pack_files, read_files
 from onebaton.renewal.certificates import describe_served
 
 INSTALL_TIMEOUT_S, RELOAD_S = 180.0, 30.0

@@ -11,7 +11,7 @@ from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
 from onebaton.model.facts import ServedCertificate
-from onebaton.node.config.configuration import File, Files
+from onebaton.node.files import File, Files
 
 MAX_LINKS = 8
 

@@ -3,12 +3,12 @@
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
+from onebaton.configuration.overlay.model import STATEMENTS, Overlay, syntax_of
+from onebaton.configuration.settings.syntax import REFERENCE, Reveal
 from onebaton.errors import RefusedError
 from onebaton.model.node import SshTarget
 from onebaton.model.world import World
-from onebaton.node.config.configuration import File, Files
-from onebaton.node.config.overlay.model import STATEMENTS, Overlay, syntax_of
-from onebaton.node.config.overlay.syntax import REFERENCE, Reveal
+from onebaton.node.files import File, Files
 from onebaton.renewal import certificates
 from onebaton.rollout.steps.step import Step, StepContext
 from onebaton.util.lists import name_some

@@ -15,10 +15,10 @@ from onebaton.config.gitignore import ignore_private_files
 from onebaton.config.release_urls import is_series
 from onebaton.config.ssh_key import read_public_key
 from onebaton.config.types import Version, find_problem
+from onebaton.configuration.overlay.fetch import advise_review
 from onebaton.context import Context
 from onebaton.errors import ConfigError, UsageError
 from onebaton.health.hypervisor_checks import find_unsupported
-from onebaton.node.config.overlay.fetch import advise_review
 from onebaton.options import DEFAULT_CONFIG
 from onebaton.report.console import open_reporter
 from onebaton.usecases.observation import observe

@@ -12,6 +12,11 @@ from onebaton.adoption.option_names import name_options, naming_options
 from onebaton.adoption.survey import Access, ZoneMachines, read_zone_machines, vips_of
 from onebaton.config.schema import SshConfig
 from onebaton.config.types import SecretSource
+from onebaton.configuration import hardware
+from onebaton.configuration.changes import Edited
+from onebaton.configuration.edits import read_edits
+from onebaton.configuration.inherit import NodeSources
+from onebaton.configuration.overlay.model import Overlay
 from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError
 from onebaton.health.check import CloudInputs
@@ -27,11 +32,6 @@ from onebaton.model.world import Health, Member
 from onebaton.model.zone import SOLO_ID, Server
 from onebaton.node.access.names import ServerNames
 from onebaton.node.access.ssh import Ssh
-from onebaton.node.config import hardware
-from onebaton.node.config.configuration import Edited
-from onebaton.node.config.edits import read_edits
-from onebaton.node.config.inherit import NodeSources
-from onebaton.node.config.overlay.model import Overlay
 from onebaton.node.seeding.as_oned import OnedDatabase
 from onebaton.node.seeding.seed_pipes import SeedByPipes
 from onebaton.options import Options

@@ -14,10 +14,10 @@ from onebaton.config.repository import RepositoryConfig
 from onebaton.config.schema import ModuleConfig
 from onebaton.config.starter import Choices, choose_repository, write_config, write_module
 from onebaton.config.types import secrets_in
+from onebaton.configuration.overlay.directory import read_overlay
 from onebaton.context import SystemClock
 from onebaton.errors import UsageError
 from onebaton.image.releases import find_newest
-from onebaton.node.config.overlay.directory import read_overlay
 from onebaton.options import Options
 from onebaton.platform.factory import make_module_platform
 from onebaton.report.console import open_reporter

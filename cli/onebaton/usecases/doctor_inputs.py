@@ -5,6 +5,7 @@ from functools import partial
 
 from onebaton.adoption.inventory import review, review_image
 from onebaton.concurrency.parallel import in_background, on_each
+from onebaton.configuration.changes import unread
 from onebaton.context import Context
 from onebaton.errors import OnebatonError
 from onebaton.health.check import CloudInputs, DoctorInputs
@@ -13,8 +14,7 @@ from onebaton.health.fault_search import Impact, search_faults
 from onebaton.jobs.rules import describe_jobs
 from onebaton.model.facts import ConfigChange, Undecided, Unknown
 from onebaton.model.world import Member, World
-from onebaton.node.config.configuration import unread
-from onebaton.node.config.oned_conf import hook_of
+from onebaton.node.oned_conf import hook_of
 from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.step import desired_nodes, leader_of

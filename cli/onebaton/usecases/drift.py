@@ -3,12 +3,12 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from onebaton.configuration.overlay.fetch import ServerFiles
 from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError
 from onebaton.health import drift
 from onebaton.hypervisors.record import Records
 from onebaton.model.world import World
-from onebaton.node.config.overlay.fetch import ServerFiles
 from onebaton.node.inspection.facts import Configurations
 from onebaton.usecases.doctor_inputs import find_undecided
 from onebaton.usecases.observation import observe, survey_cloud

@@ -4,23 +4,23 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from onebaton.concurrency.parallel import on_each
-from onebaton.context import Context
-from onebaton.errors import OnebatonError
-from onebaton.model.finding import Finding
-from onebaton.model.image import Image
-from onebaton.model.world import Member, World
-from onebaton.node.config.configuration import Files, read_files
-from onebaton.node.config.hardware import declare_hardware
-from onebaton.node.config.overlay import directory
-from onebaton.node.config.overlay.fetch import (
+from onebaton.configuration.hardware import declare_hardware
+from onebaton.configuration.overlay import directory
+from onebaton.configuration.overlay.fetch import (
     ServerFiles,
     advise_review,
     fetch_edits,
     list_fetched_scripts,
 )
-from onebaton.node.config.overlay.merge import Merge
-from onebaton.node.config.overlay.model import Overlay
-from onebaton.node.config.overlay.secret_scanner import SecretScanner
+from onebaton.configuration.overlay.merge import Merge
+from onebaton.configuration.overlay.model import Overlay
+from onebaton.configuration.overlay.secret_scanner import SecretScanner
+from onebaton.context import Context
+from onebaton.errors import OnebatonError
+from onebaton.model.finding import Finding
+from onebaton.model.image import Image
+from onebaton.model.world import Member, World
+from onebaton.node.files import Files, read_files
 
 
 def read_servers(context: Context, world: World) -> list[ServerFiles]:

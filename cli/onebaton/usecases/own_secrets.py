@@ -4,11 +4,11 @@ from functools import partial
 
 from onebaton.concurrency.parallel import on_all
 from onebaton.config.types import secrets_in
+from onebaton.configuration.overlay.secret_scanner import SecretScanner
 from onebaton.context import Context
 from onebaton.errors import OnebatonError
 from onebaton.model.secret import Secret
 from onebaton.model.world import World
-from onebaton.node.config.overlay.secret_scanner import SecretScanner
 
 
 def make_scanner(context: Context, world: World) -> SecretScanner:

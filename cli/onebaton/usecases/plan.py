@@ -8,6 +8,7 @@ import onebaton
 from onebaton.concurrency.parallel import in_background
 from onebaton.config.load import load
 from onebaton.config.types import SecretSource
+from onebaton.configuration.overlay.directory import read_overlay
 from onebaton.context import Context
 from onebaton.cutover.duration import Durations
 from onebaton.definition.records import digest_overlay
@@ -20,7 +21,6 @@ from onebaton.model.finding import refuse_if_any
 from onebaton.model.node import Preview
 from onebaton.model.secret import Secret
 from onebaton.model.world import World
-from onebaton.node.config.overlay.directory import read_overlay
 from onebaton.operations.handover.limits import describe_fallback
 from onebaton.options import Options
 from onebaton.planner import PlanView, describe_roll, plan_roll

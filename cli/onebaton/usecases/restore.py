@@ -7,14 +7,14 @@ from onebaton.backup import restore
 from onebaton.backup.backup import PLACE_FILE, SERVERS_FILE, Backup, latest, place_of
 from onebaton.backup.restore import RestoreRecord, restore_note
 from onebaton.config.schema import ModuleConfig
+from onebaton.configuration.edits import PASSED_ON_PATTERN
 from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError, UsageError
 from onebaton.model.image import Image
 from onebaton.model.node import NodeState
 from onebaton.model.world import World
-from onebaton.node.config.configuration import read_files
-from onebaton.node.config.edits import PASSED_ON_PATTERN
 from onebaton.node.drivers.stale_database import LOST_IDS
+from onebaton.node.files import read_files
 from onebaton.operations.record import RecoveryRecord
 from onebaton.ports import ZoneApi
 from onebaton.rollout.steps.provision import Provision

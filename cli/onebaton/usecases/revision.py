@@ -6,6 +6,14 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 
 from onebaton.concurrency.parallel import on_each
+from onebaton.configuration.overlay.fetch import ServerFiles
+from onebaton.configuration.overlay.in_effect import (
+    has_values,
+    list_changed_files,
+    record_as_applied,
+)
+from onebaton.configuration.overlay.model import Overlay
+from onebaton.configuration.overlay.secret_scanner import SecretScanner
 from onebaton.context import Context
 from onebaton.definition.difference import HIDING_ALL, describe_difference, only_declares_more
 from onebaton.definition.records import Definition, find_record
@@ -13,14 +21,6 @@ from onebaton.errors import ConfigError
 from onebaton.model.image import Image
 from onebaton.model.node import Node, NodeState
 from onebaton.model.world import Member, World
-from onebaton.node.config.overlay.fetch import ServerFiles
-from onebaton.node.config.overlay.in_effect import (
-    has_values,
-    list_changed_files,
-    record_as_applied,
-)
-from onebaton.node.config.overlay.model import Overlay
-from onebaton.node.config.overlay.secret_scanner import SecretScanner
 from onebaton.usecases.overlay import read_own_image
 from onebaton.util.lists import grouped
 

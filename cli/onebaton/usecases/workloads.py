@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass, field
 
+from onebaton.configuration.overlay.model import Overlay
 from onebaton.context import Context
 from onebaton.cutover.prepare import COMPLETE_STAGES
 from onebaton.definition.records import digest_overlay
@@ -9,7 +10,6 @@ from onebaton.model.finding import refuse_if_any
 from onebaton.model.node import SshTarget
 from onebaton.model.world import World
 from onebaton.model.zone import SOLO_ID
-from onebaton.node.config.overlay.model import Overlay
 from onebaton.node.database.mariadb import standby_names
 from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.observed import stage_of

@@ -5,8 +5,8 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 from functools import partial
 
+from onebaton.configuration.onecfg import version_of
 from onebaton.errors import DeadlineError, StepFailedError
-from onebaton.node.config.onecfg import version_of
 from onebaton.node.migration.new_nodes import LONG_TIMEOUT_S
 from onebaton.util.plural import plural
 from onebaton.views import EffectRow, WorkloadsView

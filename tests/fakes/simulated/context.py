@@ -15,10 +15,10 @@ from tests.fakes.simulated.upkeep import NoSecretFiles, SimulatedJobs, Simulated
 from tests.fakes.store import MemoryStore
 
 from onebaton.adoption.inventory import Inventory
+from onebaton.configuration.changes import Edited
 from onebaton.context import Context
 from onebaton.definition.records import Definition
 from onebaton.definition.settings import list_settings
-from onebaton.node.config.configuration import Edited
 from onebaton.notes import Notes, open_notes
 from onebaton.ports import CutoverPorts
 from onebaton.views import WorkloadsView

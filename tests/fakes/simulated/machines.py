@@ -16,6 +16,7 @@ from enum import Enum, auto
 from functools import lru_cache
 from itertools import takewhile
 
+from onebaton.configuration.edits import PASSED_ON_PATTERN
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError, UnavailableError
 from onebaton.model.facts import (
     ConfigChange,
@@ -30,7 +31,6 @@ from onebaton.model.image import Schema
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
 from onebaton.model.zone import EMPTY_LOG_INDEX, Server, Zone
-from onebaton.node.config.edits import PASSED_ON_PATTERN
 
 #: The zone's row, with all of its servers.
 ZONE_POOL, ZONE = "zone_pool", "0"

@@ -19,7 +19,7 @@ from tests.real.packages import FIRST, LATEST
 from tests.real.workloads.site import CONTEXT_FILE, GREETING, GuestSite
 from tests.real.zone import Zone
 
-from onebaton.node.config import hardware
+from onebaton.configuration import hardware
 from onebaton.workloads.sandbox.settings import DIRECTORY
 
 pytestmark = pytest.mark.timeout(2400)

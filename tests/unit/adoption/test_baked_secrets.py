@@ -2,10 +2,10 @@
 
 from onebaton.adoption import inventory
 from onebaton.adoption.scan import Entry, Scan
+from onebaton.configuration.overlay.secret_scanner import SecretScanner
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
-from onebaton.node.config.configuration import File, pack_files
-from onebaton.node.config.overlay.secret_scanner import SecretScanner
+from onebaton.node.files import File, pack_files
 
 TEXTS = {"plain": b"logger done", "fence": b"ipmitool -P hunter2", "own": b"notify plum-tart"}
 

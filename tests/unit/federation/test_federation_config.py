@@ -8,7 +8,7 @@ from onebaton.clone.clone import derive_config
 from onebaton.config.load import load
 from onebaton.errors import ConfigError
 from onebaton.model.secret import Secret
-from onebaton.node.config import oned_conf
+from onebaton.node import oned_conf
 
 MASTER = "http://10.1.0.100:2633/RPC2"
 SLAVE = f"role: slave, master: '{MASTER}'"

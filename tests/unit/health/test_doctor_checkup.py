@@ -114,7 +114,9 @@ def statements(conf: str, folder) -> dict[str, str]:
     """Digest of each statement, as the script makes it on a machine."""
     path = folder / "oned.conf"
     path.write_text(conf)
-    script = f"{shell.script('node/config/read_conf.sh')}\nstatements {path} 0 | digests '%s=%s\\n'"
+    script = (
+        f"{shell.script('node/inspection/read_conf.sh')}\nstatements {path} 0 | digests '%s=%s\\n'"
+    )
     done = subprocess.run(
         ["bash", "--norc", "-euo", "pipefail", "-c", script],
         check=True,

@@ -8,8 +8,8 @@ from tests.fakes.remote_shell import LocalShell
 from tests.fakes.reporter import ListReporter
 
 from onebaton.errors import DeadlineError, UnavailableError
+from onebaton.frontends import SshFrontEnds
 from onebaton.model.node import SshTarget
-from onebaton.node.frontend import SshFrontEnds
 from onebaton.platform.podman.adapter import PodmanPlatform
 from onebaton.process import Completed
 

@@ -7,7 +7,7 @@ import pytest
 from tests.fakes.cluster_config import cluster_config
 
 from onebaton.errors import StepFailedError
-from onebaton.node.config import oned_conf
+from onebaton.node import oned_conf
 from onebaton.node.inspection import facts
 from onebaton.node.inspection.facts import NodeConfiguration
 

@@ -5,8 +5,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from tests.fakes.cluster_config import cluster_config
 
-from onebaton.node.config import oned_conf
-from onebaton.node.config.oned_conf import (
+from onebaton.node import oned_conf
+from onebaton.node.oned_conf import (
     ConfigSyntaxError,
     find,
     merge,

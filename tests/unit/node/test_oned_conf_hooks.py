@@ -6,8 +6,8 @@ import pytest
 from tests.fakes.cluster_config import cluster_config
 
 from onebaton.model.secret import Secret
-from onebaton.node.config import oned_conf
-from onebaton.node.config.oned_conf import AWS_COMMAND, render_managed
+from onebaton.node import oned_conf
+from onebaton.node.oned_conf import AWS_COMMAND, render_managed
 from onebaton.templates import part
 
 AWS = {

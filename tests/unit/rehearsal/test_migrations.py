@@ -3,7 +3,7 @@
 import pytest
 
 from onebaton import shell
-from onebaton.node.config import oned_conf
+from onebaton.node import oned_conf
 from onebaton.node.database.mariadb import derive_name
 from onebaton.node.migration.new_nodes import read_onedb
 from onebaton.rehearsal import migrations

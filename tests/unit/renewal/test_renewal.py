@@ -5,10 +5,10 @@ import time
 import pytest
 from tests.fakes.certificates import issue
 
+from onebaton.configuration.overlay.model import Entry
 from onebaton.errors import RefusedError
 from onebaton.model.node import SshTarget
-from onebaton.node.config.configuration import File
-from onebaton.node.config.overlay.model import Entry
+from onebaton.node.files import File
 from onebaton.renewal.certificates import list_serials
 from onebaton.renewal.step import choose_files, insert_secrets
 

@@ -2,8 +2,9 @@
 
 import pytest
 
-from onebaton.node.config.configuration import BASIS, Edited, File
-from onebaton.node.config.inherited import RECORD, plan_update
+from onebaton.configuration.changes import BASIS, Edited
+from onebaton.configuration.inherited import RECORD, plan_update
+from onebaton.node.files import File
 from onebaton.rollback.edits.compare import HOSTS, Edit, is_lacking, list_edits
 
 CONF, RC = "etc/one/oned.conf", "var/lib/one/remotes/etc/kvmrc"

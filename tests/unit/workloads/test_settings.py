@@ -1,7 +1,7 @@
 """The configuration of a sandbox."""
 
-from onebaton.node.config import oned_conf
-from onebaton.node.config.configuration import File
+from onebaton.node import oned_conf
+from onebaton.node.files import File
 from onebaton.workloads.sandbox.settings import NEW, ONED_CONF, Login, digest_settings, make_files
 
 CONF = """DB = [ BACKEND = "mysql", PASSWD = "of-production", COMPARE_BINARY = "yes" ]

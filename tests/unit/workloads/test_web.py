@@ -6,7 +6,7 @@ import pytest
 from tests.cases import read_case
 
 from onebaton.errors import StepFailedError
-from onebaton.node.config.configuration import File
+from onebaton.node.files import File
 from onebaton.views import WorkloadsView
 from onebaton.workloads.findings import list_refusals, list_warnings
 from onebaton.workloads.web.files import parse_web_files

@@ -20,7 +20,7 @@ from onebaton.model.facts import PremigrationStage
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
 from onebaton.model.zone import RaftState, RaftStatus, Server, xmlrpc_endpoint
-from onebaton.node.config import oned_conf
+from onebaton.node import oned_conf
 from onebaton.node.database import object_xml
 from onebaton.node.migration.new_nodes import RESUME, NewNodes
 from onebaton.node.migration.rpc import api_on_node

@@ -2,7 +2,7 @@
 # For scripts that only read the zone's database: on a front-end with SQLite, `sql` reads that.
 # Source this file last, because others define `sql` for MariaDB.
 source sql.sh
-source ../config/read_conf.sh
+source ../inspection/read_conf.sh
 
 sqlite_file=${sqlite_file:-/var/lib/one/one.db}
 # A new node's oned.conf names SQLite too, but there is no file.

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # On a front-end: install drivers on hypervisors and start their monitoring agents, as oned does
 # (docs/opennebula.md, "A server without Raft").
-source ../config/read_conf.sh
+source ../inspection/read_conf.sh
 
 # attributes SECTION: print NAME<TAB>VALUE of each attribute of this section of monitord.conf.
 attributes() {

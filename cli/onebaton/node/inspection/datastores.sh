@@ -2,7 +2,7 @@
 # Functions for the zone's files on a front-end's own disk: datastores and marketplaces. Source
 # sqlite.sh too, and call read_storage first.
 source ../access/own_names.sh
-source ../config/own_zone.sh
+source own_zone.sh
 
 datastores=/var/lib/one/datastores
 # Directories that the zone's templates place on this machine, besides those in $datastores.

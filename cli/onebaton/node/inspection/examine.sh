@@ -2,7 +2,7 @@
 # Print what `onebaton doctor` checks on a machine, as key=value lines; the time comes last.
 : "${vips:?}" "${database:?}" "${port:?}"
 source ../service/unit.sh
-source ../config/secret_digest.sh
+source secret_digest.sh
 source datastores.sh
 source ../database/sqlite.sh
 source solo_references.sh

@@ -25,9 +25,9 @@ from onebaton.model.node import SshTarget
 from onebaton.model.references import read_references
 from onebaton.model.secret import Secret
 from onebaton.model.topology import read_topology
+from onebaton.node import oned_conf
 from onebaton.node.access.answers import parse_or_raise, query_each
 from onebaton.node.access.ssh import Ssh
-from onebaton.node.config import oned_conf
 from onebaton.node.database.mariadb import SLOWEST_BYTES_S, WHOLE_S, sql, standby_names
 from onebaton.node.database.object_xml import UNREACHABLE_ENDPOINTS
 from onebaton.node.raft.raft_log import POSITION_SQL, position_of

@@ -7,7 +7,7 @@
 # which only a stand-by has.
 : "${questions:?}" "${sqlite_questions:?}" "${replica_database:?}" "${position:?}"
 source ../service/unit.sh
-source ../config/secret_digest.sh
+source secret_digest.sh
 source ../leader_services/ports.sh
 source datastores.sh
 source supervision.sh

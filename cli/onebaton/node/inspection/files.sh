@@ -2,7 +2,7 @@
 # Print a front-end's configuration as "kind<TAB>name<TAB>value" lines: the statements of oned.conf
 # that onebaton sets, without the password, and digests of everything else.
 : "${managed:?}"  # names of those statements
-source ../config/read_conf.sh
+source read_conf.sh
 
 conf=/etc/one/oned.conf
 printf 'decided\t\t%s\n' "$(statements "$conf" 1 | decided 1 "$managed" | cut -f 2- | base64 -w 0)"

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Print who uses a single front-end's own address now, as lines reference_KIND=TEXT.
 : "${old_address?}" "${port:?}"
-source ../config/read_conf.sh
+source read_conf.sh
 
 list_solo_references() {
   local endpoint host monitored

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Print this machine's offset from UTC, then lines of oned's log; read only.
 : "${since:?}" "${lines:?}" "${pattern?}" "${follow:?}"
-source ../config/read_conf.sh
+source ../inspection/read_conf.sh
 
 cd /var/log/one || exit
 date +%z

@@ -3,7 +3,7 @@
 # a virtual IP.
 : "${vips:?}"
 source find_drivers.sh
-source ../../node/config/read_conf.sh
+source ../../node/inspection/read_conf.sh
 source ../../image/driver_messages.sh
 
 echo "messages=$(list_driver_messages)"

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from onebaton.config.inventory import Mount
-from onebaton.node.config.configuration import File, pack_files
+from onebaton.node.files import File, pack_files
 
 SERIAL = "onebaton-seed"
 

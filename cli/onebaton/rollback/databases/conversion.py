@@ -158,7 +158,9 @@ class SshConversion:
     def copy_secrets(self, source: SshTarget) -> None:
         machines, nodes, sides = self._machines, self._machines.nodes, self._sides
         what = f"reading the secrets of {source.name}"
-        secrets = read_archive(nodes.ssh, source, shell.script("node/config/pack_secrets.sh"), what)
+        secrets = read_archive(
+            nodes.ssh, source, shell.script("configuration/pack_secrets.sh"), what
+        )
         listing, what = sql("rollback/databases/interrupted.sql"), "listing running operations"
         running = () if sides.has_log else nodes.own(source).rows(listing, what=what)
         script = machines.script(

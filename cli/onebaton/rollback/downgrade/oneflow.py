@@ -8,7 +8,7 @@ import json
 import re
 from typing import Any
 
-from onebaton.node.config import oned_conf
+from onebaton.node import oned_conf
 from onebaton.rollback.downgrade.step import NewDatabase, Subject
 from onebaton.rollback.rows import Row, put
 from onebaton.util.lists import grouped

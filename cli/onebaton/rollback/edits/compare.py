@@ -6,17 +6,10 @@ from collections import Counter
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field
 
-from onebaton.node.config.configuration import (
-    BASIS,
-    FOR_MIGRATORS,
-    STATEMENT_FILES,
-    TIME_ZONE,
-    Edited,
-    File,
-    Files,
-)
-from onebaton.node.config.edits import has_edits_of
-from onebaton.node.config.inherited import plan_update
+from onebaton.configuration.changes import BASIS, FOR_MIGRATORS, STATEMENT_FILES, TIME_ZONE, Edited
+from onebaton.configuration.edits import has_edits_of
+from onebaton.configuration.inherited import plan_update
+from onebaton.node.files import File, Files
 
 HOSTS = "etc/hosts"
 #: onebaton writes these itself.

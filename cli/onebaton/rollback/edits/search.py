@@ -7,15 +7,16 @@ from functools import partial
 
 from onebaton import shell
 from onebaton.concurrency.parallel import on_each
+from onebaton.configuration.carried import read_paths
+from onebaton.configuration.changes import BASIS, read_edited
+from onebaton.configuration.edits import NodeEdits
+from onebaton.configuration.inherited import RECORD
 from onebaton.errors import OnebatonError
 from onebaton.model.finding import Finding, Verdict
 from onebaton.model.node import SshTarget
 from onebaton.node.access.answers import parse_or_raise
 from onebaton.node.access.archives import TIMEOUT_S
-from onebaton.node.config.carried import read_paths
-from onebaton.node.config.configuration import BASIS, File, Files, read_edited, read_files
-from onebaton.node.config.edits import NodeEdits
-from onebaton.node.config.inherited import RECORD
+from onebaton.node.files import File, Files, read_files
 from onebaton.rollback.edits.compare import HOSTS, Edit, is_lacking, list_edits
 
 #: The changes in these are found by their digests.

@@ -14,9 +14,10 @@ from functools import partial
 
 from onebaton import shell
 from onebaton.concurrency.parallel import in_background
+from onebaton.configuration.changes import BASIS
 from onebaton.model.node import SshTarget
 from onebaton.node.access.archives import read_archive
-from onebaton.node.config.configuration import BASIS, Files, pack_files, read_files
+from onebaton.node.files import Files, pack_files, read_files
 from onebaton.node.migration.new_nodes import LONG_TIMEOUT_S, NewNodes
 from onebaton.ports import Reporter
 from onebaton.workloads.model import Cloud, Sample

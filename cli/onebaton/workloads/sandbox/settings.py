@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from onebaton import shell
-from onebaton.node.config import oned_conf
-from onebaton.node.config.configuration import File, Files
+from onebaton.node import oned_conf
+from onebaton.node.files import File, Files
 
 #: On a node. Only root can enter it.
 DIRECTORY = "/var/lib/onebaton/trial"
@@ -82,7 +82,7 @@ def digest_settings(*machines: Files) -> str:
 
 def make_files(own: Files, place: Place, login: Login) -> Files:
     """The files that a sandbox has in place of those of its front-end, which are ``own``."""
-    simulator = f"#!/usr/bin/ruby\n{shell.text_of('node/config/simulator.rb')}".encode()
+    simulator = f"#!/usr/bin/ruby\n{shell.text_of('configuration/simulator.rb')}".encode()
     texts = {
         ONED_CONF: _make_oned_conf(own[ONED_CONF].text, place, login),
         "var/lib/one/.one/one_auth": f"{login.administrator}:{login.password}\n",

@@ -9,7 +9,7 @@ from onebaton.errors import StepFailedError
 from onebaton.model.node import SshTarget
 from onebaton.node.access.archives import read_archive
 from onebaton.node.access.ssh import Ssh
-from onebaton.node.config.configuration import Files, read_files
+from onebaton.node.files import Files, read_files
 from onebaton.util.lists import grouped
 
 _SUNSTONE_CONF, _FIREEDGE_CONF = "etc/one/sunstone-server.conf", "etc/one/fireedge-server.conf"
