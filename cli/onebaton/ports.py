@@ -629,7 +629,7 @@ class StandBy(Protocol):
         :raises StepFailedError: if the held ``oned`` is not the one that runs there.
         """
 
-    def release(self, host: SshTarget, *, server: Server) -> None:
+    def promote(self, host: SshTarget, *, server: Server) -> None:
         """Do what :meth:`unfence` does, enable the unit, and list this server alone.
 
         The server can then win its next election, even if this run dies.

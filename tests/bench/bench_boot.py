@@ -15,7 +15,7 @@ from tests.kvm.lab import kvm_lab
 
 from onebaton.context import Context
 from onebaton.options import Options
-from onebaton.usecases.target import Target
+from onebaton.workflows.target.target import Target
 
 LIMIT_S = 60.0
 ROUNDS = 3

@@ -24,8 +24,8 @@ from tests.real.unattended.site import NET
 
 from onebaton.context import Context
 from onebaton.options import Options
-from onebaton.usecases.equalize import STEP_ID
-from onebaton.usecases.observation import observe_once
+from onebaton.workflows.observation import observe_once
+from onebaton.workflows.recovery.equalize import STEP_ID
 
 NAME, ROWS = "recover", 100
 MAX_RATIO, MAX_MB = 3.0, 300

@@ -57,7 +57,7 @@ CALLS: dict[str, Callable[[CutoverPorts, SshTarget], object]] = {
     "heartbeat": lambda port, host: port.heartbeat(host, 1),
     "pause_election": lambda port, host: port.pause_election(host, server=ANY),
     "unfence": lambda port, host: port.unfence(host, server=ANY),
-    "release": lambda port, host: port.release(host, server=ANY),
+    "promote": lambda port, host: port.promote(host, server=ANY),
     "start": lambda port, host: port.start(host),
     "assign_vips": lambda port, host: port.assign_vips(host, [ANY_VIP]),
     "keep_hypervisor": lambda port, host: port.keep_hypervisor(host, ("host:0",)),
@@ -146,7 +146,7 @@ def send_heartbeat(lab: NodeLab) -> bool:
 
 def assert_nothing_is_released(lab: NodeLab, problem: str) -> None:
     new = lab.hosts[1]
-    for call in (lab.standby.unfence, lab.standby.release):
+    for call in (lab.standby.unfence, lab.standby.promote):
         with pytest.raises(StepFailedError, match=problem):
             call(new, server=lab.server(new))
     assert not lab.frontends.facts(new).oned_enabled
@@ -181,7 +181,7 @@ def test_an_unreachable_machine_is_unavailable_and_an_impostor_is_refused(lab, p
         ("hold", RefusedError),
         ("heartbeat", UnavailableError),
         ("unfence", StepFailedError),
-        ("release", StepFailedError),
+        ("promote", StepFailedError),
         ("list_alone", StepFailedError),
         ("written_since", StepFailedError),
     ],
@@ -520,7 +520,7 @@ def test_an_old_server_starts_again_unless_that_was_cancelled(lab, port, old, ne
 
 def test_a_server_is_not_released_after_the_old_one_started_again(lab, port, new):
     with pytest.raises(RefusedError, match="was aborted"):
-        port.release(new, server=lab.server(new))
+        port.promote(new, server=lab.server(new))
     facts = lab.frontends.facts(new)
     assert (facts.premigrated.stage, facts.has_no_voting_peers) == (PremigrationStage.HELD, True)
 
@@ -532,7 +532,7 @@ def test_a_released_server_leads_and_the_old_one_stays_down(lab, port, old, new)
     port.pause_election(new, server=lab.server(new))
     port.unfence(new, server=lab.server(new))
     for _ in TWICE:
-        port.release(new, server=lab.server(new))
+        port.promote(new, server=lab.server(new))
     assert port.arm_auto_restart(old, new, host_keys=host_keys, after_s=0)
     # A candidate reads its server list again only after it has been a follower.
     lab.wait_for(lambda: send_heartbeat(lab), "a heartbeat")

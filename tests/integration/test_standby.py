@@ -282,10 +282,10 @@ def test_one_that_was_started_by_others_is_not_let_go_but_held_anew(lab, standby
     time.sleep(6)
     assert standby.held_status(new) is None
     with pytest.raises(StepFailedError, match="is not running"):
-        standby.release(new, server=server(new))
+        standby.promote(new, server=server(new))
     lab.sh(new, "systemctl start opennebula")
     with pytest.raises(StepFailedError, match="was restarted"):
-        standby.release(new, server=server(new))
+        standby.promote(new, server=server(new))
     assert lab.sh(new, f"stat -c %a {VIP_SH}") == "644"
     assert len(servers_listed(lab, new)) == 3
     hold(standby, lab)
@@ -358,7 +358,7 @@ def test_an_old_server_starts_again_where_the_new_one_was_not_released(lab, stan
     wait_for(lambda: lab.frontends.facts(old).oned_active, "the old server")
     assert standby.is_abandoned(new)
     with pytest.raises(RefusedError, match="was aborted"):
-        standby.release(new, server=server(new))
+        standby.promote(new, server=server(new))
     assert len(servers_listed(lab, new)) == 3
     wait_for(lambda: lab.frontends.facts(old).holds_vip, "the old zone")
 
@@ -393,7 +393,7 @@ def test_let_go_it_leads_at_once(lab, standby, old, new):
     wait_for(lambda: standby.held_status(new).state is RaftState.CANDIDATE, "a candidate")
     standby.heartbeat(new, standby.held_status(new).term + 1)
     beaten = time.monotonic()
-    standby.release(new, server=server(new))
+    standby.promote(new, server=server(new))
     released = time.monotonic()
     while not leads(standby, new):
         assert time.monotonic() - released < PATIENCE_S
@@ -434,7 +434,7 @@ def test_let_go_it_leads_at_once(lab, standby, old, new):
 
 def test_let_go_once_more_nothing_changes_and_it_is_not_held_again(lab, standby, new):
     before = pid(lab, new)
-    standby.release(new, server=server(new))
+    standby.promote(new, server=server(new))
     assert leads(standby, new)
     with pytest.raises(RefusedError, match="was already released"):
         hold(standby, lab)

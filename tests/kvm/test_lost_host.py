@@ -11,7 +11,7 @@ from tests.kvm.lab import kvm_lab
 
 from onebaton.context import Context
 from onebaton.options import Options
-from onebaton.usecases.target import Target
+from onebaton.workflows.target.target import Target
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(3600)]
 

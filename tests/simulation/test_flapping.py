@@ -14,7 +14,7 @@ from onebaton.rollout.runner import UnexaminedError
 from onebaton.rollout.steps.join import Join
 from onebaton.rollout.steps.provision import Seed
 from onebaton.rollout.steps.step import MAX_REPEATS
-from onebaton.usecases.observation import observe
+from onebaton.workflows.observation import observe
 from onebaton.zone.settle import SILENCE_S
 
 GOAL = desired(3)

@@ -22,9 +22,9 @@ from onebaton.hypervisors.model import Inspection
 from onebaton.hypervisors.record import Records
 from onebaton.model.finding import BlockedError
 from onebaton.options import HostRequest
-from onebaton.usecases.plan import show_plan
 from onebaton.usecases.rollback_check import check_rollback
 from onebaton.views import PartRow
+from onebaton.workflows.planning.plan import show_plan
 
 OLD, NEW = "6.10.0", "7.4.0"
 DRAIN, REBOOT = HostRequest(drain=True), HostRequest(reboot=True)

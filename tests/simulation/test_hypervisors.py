@@ -12,7 +12,7 @@ from tests.fakes.simulated.tool import assert_rolled, running_zone
 
 from onebaton.errors import UnavailableError
 from onebaton.model.survey import CloudSurvey, DriverUser
-from onebaton.usecases.observation import survey_cloud
+from onebaton.workflows.observation import survey_cloud
 
 
 @pytest.fixture

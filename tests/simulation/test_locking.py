@@ -176,7 +176,7 @@ def test_a_state_that_became_outdated_at_the_prompt_is_not_used(site: Site, monk
 
 @pytest.mark.parametrize("own", [False])
 def test_a_zone_that_answers_late_is_locked_when_it_is_observed(site: Site, monkeypatch):
-    monkeypatch.setattr("onebaton.usecases.locking._find_machines", lambda _context: [])
+    monkeypatch.setattr("onebaton.workflows.change.locking._find_machines", lambda _context: [])
     let_happen(
         site.cluster, "before create z-a1", lambda: site.require_locked_out(site.second, "rollout")
     )

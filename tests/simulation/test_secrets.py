@@ -46,7 +46,7 @@ def zone(tmp_path, monkeypatch, capsys) -> Commands:
 def fetch(zone: Commands, monkeypatch) -> list[str]:
     files = {name: File(text.encode(), 0o755) for name, text in SCRIPTS.items()}
     servers = [ServerFiles("z-b1", Edited(files, {}, {}))]
-    monkeypatch.setattr("onebaton.usecases.overlay.read_servers", lambda *_: servers)
+    monkeypatch.setattr("onebaton.workflows.target.overlay.read_servers", lambda *_: servers)
     nothing = Update("", 0, ())
     monkeypatch.setattr("onebaton.usecases.adopt.update_section", lambda *_, **__: nothing)
     monkeypatch.setattr(Context, "ssh", None)

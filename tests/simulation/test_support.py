@@ -82,7 +82,7 @@ def zone(tmp_path, monkeypatch, capsys) -> Commands:
     Journal(store, cluster.clock, RUN).write("failed", text=everything)
     keep(store, ReportView("rolled", (), notes=(everything,), run=RUN))
     ssh = LogOverSsh(log)
-    monkeypatch.setattr("onebaton.usecases.target.Target.image", NEW)
+    monkeypatch.setattr("onebaton.workflows.target.target.Target.image", NEW)
     simulate(monkeypatch, cluster, {"store": store, "ssh": ssh})
     return Commands(folder, cluster, capsys, store)
 

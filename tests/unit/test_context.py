@@ -26,8 +26,8 @@ from onebaton.rollout.progress import RolloutRecord, goal_of
 from onebaton.state.s3 import S3Store
 from onebaton.state.store import DirectoryStore
 from onebaton.usecases import abort
-from onebaton.usecases.observation import list_endpoints
-from onebaton.usecases.target import Target
+from onebaton.workflows.observation import list_endpoints
+from onebaton.workflows.target.target import Target
 
 SCHEMA = Schema("7.0.0", "7.0.0")
 OLDER = Image(

@@ -105,5 +105,5 @@ def test_timers_set_their_accuracy():
 
 
 def test_a_released_server_is_not_restarted_while_a_run_waits_for_its_election():
-    script = (PACKAGE / "cutover/nodes/release.sh").read_text()
+    script = (PACKAGE / "cutover/nodes/promote.sh").read_text()
     assert int(re.search(r"--on-active=\D+(\d+)", script)[1]) > LEAD_S

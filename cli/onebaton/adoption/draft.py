@@ -177,7 +177,7 @@ def _reason(virtualisation: str, platform: str) -> str:
         virtualisation, f"run on {virtualisation}"
     )
     todo = {
-        "podman": "`podman` creates local containers, for trials.",
+        "podman": "`podman` creates local containers, for tests.",
         "module": "`module` is a directory with your own Terraform module (docs/platforms.md).",
     }.get(platform, "All ids and addresses are examples: replace them.")
     return f"the old servers {seen}. {todo}"

@@ -37,7 +37,7 @@ def draft_kvm(draft: Draft, found: ForeignZone) -> None:
     _draft_size(draft, [machine.size for machine in found.machines.values()])
     if not all(host.has_kvm for host in hosts.values()):
         settings["emulated"] = True
-        draft.guess("platform.emulated", "the hypervisors have no KVM. This is only for trials.")
+        draft.guess("platform.emulated", "the hypervisors have no KVM. This is only for tests.")
 
 
 def _choose_hosts(answers: Mapping[str, Candidate | Unknown], count: int) -> dict[str, Candidate]:

@@ -1,5 +1,6 @@
 """Compares what the old leader and the new nodes show to the network: web sites and open ports."""
 
+import itertools
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
@@ -30,18 +31,20 @@ class Surface:
     @cached_property
     def sites(self) -> Mapping[str, Answer]:
         """What users get from the leader's own web servers, at the virtual IP if it has that."""
-        zone, listening = self.probe.config.zone, self.services[self.leader].ports
-        address = zone.vips[0].address
-        ports = {
-            p for p, at, u in listening if is_operator_port(p, u) and at in (*EVERYWHERE, address)
-        }
-        ports = {port for port in ports if self.is_required(f"port:{port}")}
-        return ask_sites(self.probe.ssh, self.leader, address, zone.port, ports=ports).working
+        zone = self.probe.config.zone
+        vip = zone.vips[0].address
+        ports = set()
+        for port, address, unit in self.services[self.leader].ports:
+            is_at_vip = address in (*EVERYWHERE, vip)
+            if is_at_vip and is_operator_port(port, unit) and self.is_required(f"port:{port}"):
+                ports.add(port)
+        return ask_sites(self.probe.ssh, self.leader, vip, zone.port, ports=ports).working
 
     def compare(self) -> tuple[list[Finding], list[str]]:
-        """Failures and warnings."""
+        """Return the failures and the warnings."""
         exposed, warnings = self._compare_ports()
-        return [f for f in (*exposed, *self._compare_sites()) if self.is_required(f.id)], warnings
+        failures = (*exposed, *self._compare_sites())
+        return [failure for failure in failures if self.is_required(failure.id)], warnings
 
     def _compare_sites(self) -> Iterator[Finding]:
         # Between two generations of nodes, another certificate is the operator's own change.
@@ -62,14 +65,23 @@ class Surface:
     def _compare_ports(self) -> tuple[list[Finding], list[str]]:
         if not self.is_required(FIREWALL_ITEM):
             return [], []
-        old, listening = self.probe.ssh.resolve(self.leader.address), self._list_ports(self.leader)
-        coming = {port for port, _, unit in self.services[self.leader].ports if "nebula" in unit}
-        ports = sorted({GRPC_PORT, *coming, *self._list_ports(self.nodes[0])})[:MAX_PORTS]
-        places = [(at, p) for at in (old, *(n.address for n in self.nodes)) for p in ports]
+        old, first = self.probe.ssh.resolve(self.leader.address), self.nodes[0]
+        addresses = (old, *(node.address for node in self.nodes))
+        places = [*itertools.product(addresses, self._choose_ports())]
         reach = find_reach(self.probe, self.leader, self.hypervisors, self.servers, places)
-        exposed = (one for node in self.nodes for one in reach.list_exposed(old, listening, node))
-        failures = [one for one in exposed if not self._is_opened(port_of(one.id))]
-        return failures, [*reach.list_blocked(old, self.nodes[0], self.services[self.nodes[0]])]
+        listening = self._list_ports(self.leader)
+        failures = []
+        for node in self.nodes:
+            exposed = reach.list_exposed(old, listening, node)
+            failures += [one for one in exposed if not self._is_opened(port_of(one.id))]
+        return failures, [*reach.list_blocked(old, first, self.services[first])]
+
+    def _choose_ports(self) -> list[int]:
+        """Return the ports that a new node listens on, or will listen on once OpenNebula runs."""
+        opennebula = {
+            port for port, _, unit in self.services[self.leader].ports if "nebula" in unit
+        }
+        return sorted({GRPC_PORT, *opennebula, *self._list_ports(self.nodes[0])})[:MAX_PORTS]
 
     def _is_opened(self, port: int) -> bool:
         """Whether the operator has opened it since the old nodes were created."""
@@ -77,5 +89,9 @@ class Surface:
         return bool(self.leader.identity) and any(rule.names_tcp_port(port) for rule in rules)
 
     def _list_ports(self, host: SshTarget) -> set[int]:
-        places = (*EVERYWHERE, host.address)
-        return {p for p, at, _ in self.services[host].ports if at in places and p < FIRST_EPHEMERAL}
+        reachable = (*EVERYWHERE, host.address)
+        return {
+            port
+            for port, address, _ in self.services[host].ports
+            if address in reachable and port < FIRST_EPHEMERAL
+        }

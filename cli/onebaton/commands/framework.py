@@ -187,8 +187,8 @@ def command(app: typer.Typer, words: str, **parsing: bool) -> Callable[[F], F]:
 
 def _run(given: _Invocation, call: Call, invoke: Callable[[Call], Answer], words: str) -> None:
     from onebaton.context import Context
-    from onebaton.usecases.series import resolve_series
-    from onebaton.usecases.state_copy import recover_state
+    from onebaton.workflows.change.state_copy import recover_state
+    from onebaton.workflows.target.series import resolve_series
 
     def confirm(question: str, word: str) -> None:
         if not given.yes:

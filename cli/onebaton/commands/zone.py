@@ -57,7 +57,7 @@ def init(
         list[str] | None,
         Option(
             help="A Linux machine that runs the nodes with podman; give it once for each. "
-            "Without it they run on this machine, for a trial."
+            "Without it they run on this machine, for a test."
         ),
     ] = None,
     name: Annotated[str, Option(help="The zone's name.")] = "lab",

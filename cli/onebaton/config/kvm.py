@@ -80,7 +80,7 @@ class KvmConfig(Section):
     disk_gib: int = Field(default=40, ge=8)
     """Size of a node's disk, in GiB."""
     emulated: bool = False
-    """Emulate the processor, and raise all deadlines: slow, for trials on hosts without KVM."""
+    """Emulate the processor, and raise all deadlines: slow, for tests on hosts without KVM."""
     apply_s: Seconds = 1800.0
     """Timeout of changes to the nodes, in seconds."""
 

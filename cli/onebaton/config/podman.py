@@ -43,7 +43,7 @@ class PodmanInterface(Section):
 
 
 class PodmanConfig(Section):
-    """Nodes are system containers: on your Linux machines, or on this one for a trial."""
+    """Nodes are system containers: on your Linux machines, or on this one for a test."""
 
     kind: Literal["podman"] = "podman"
     """The platform: podman, aws, kvm or module."""

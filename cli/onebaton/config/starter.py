@@ -70,7 +70,7 @@ PLATFORMS: Mapping[str, Mapping[str, object]] = {
 GENERATIONS = "One generation serves; the addresses of the other stay free for its replacement."
 HOSTS = (
     "The Linux machines that run the nodes as containers, best three (docs/podman.md). "
-    "Without any, the nodes run on this machine, for a trial."
+    "Without any, the nodes run on this machine, for a test."
 )
 HYPERVISORS = "Each rollout upgrades the hypervisors in place. That needs root on them, by ssh."
 #: Commands that create the files that a new ``cluster.yaml`` names.

@@ -33,8 +33,8 @@ from onebaton.rollout.steps.step import preparing, require_leads
 class Cut:
     """Begins a cut, or continues that of a killed run from the phase that it is in."""
 
-    def __init__(self, method: CutMethod, world: World, release: str) -> None:
-        self.world, self.release = world, release
+    def __init__(self, method: CutMethod, world: World, version: str) -> None:
+        self.world, self.version = world, version
         self.method, self.ctx, self.downtime = method, method.ctx, method.downtime
         self.old, self.new = method.old, method.new
 
@@ -45,7 +45,7 @@ class Cut:
         actions: dict[Phase, Callable[[], None]] = {
             Phase.OLD_SERVES: self.begin,
             Phase.OLD_STOPPING: self.execute_cut,
-            Phase.RELEASED: self.release_again,
+            Phase.RELEASED: self.promote_again,
             Phase.NEW_LEADS: self.finish,
             Phase.ABANDONED: abort,
             Phase.BOTH_MAY_LEAD: abort,
@@ -61,7 +61,7 @@ class Cut:
             self.method.prepare()
         with (
             self.method.with_migrators_started(),
-            self.ctx.guard.quiesce(self.world, self.release) as recheck,
+            self.ctx.guard.quiesce(self.world, self.version) as recheck,
         ):
             self.method.files.require_little_left()
             require_leads(self.ctx, self.old.leader)
@@ -85,15 +85,15 @@ class Cut:
             self.method.finish_migration(self.old.record_last_index(self.downtime))
             self.downtime.require_time()
         with self._rolling_back_on_error(never_released=False):
-            self.method.release()
+            self.method.promote()
             self.new.wait_until_leading()
         self.finish()
 
-    def release_again(self) -> None:
+    def promote_again(self) -> None:
         with self._rolling_back_on_error(never_released=False):
             self.old.stop_and_mask(self.downtime)
             if self.new.read_facts().oned_active:
-                self.method.release()
+                self.method.promote()
             # Start it even if it runs: its node may have restarted it, and then its warm-up has to
             # be ended.
             self.new.start()

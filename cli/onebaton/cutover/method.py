@@ -57,7 +57,7 @@ class CutMethod(ABC):
         """Transfer and migrate everything up to the stopped zone's last record."""
 
     @abstractmethod
-    def release(self) -> None:
+    def promote(self) -> None:
         """Let the new server win an election, even if this run dies."""
 
     def complete_others(self) -> None:  # noqa: B027 - an offline migration has no other copies

@@ -24,7 +24,7 @@ class OfflineCut(CutMethod):
             self._migrate(index)
             copied.result()
 
-    def release(self) -> None:
+    def promote(self) -> None:
         self.new.start()
 
     def _migrate(self, index: int) -> None:

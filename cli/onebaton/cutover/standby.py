@@ -85,9 +85,9 @@ class StandbyCut(CutMethod):
                 "(--cut plain).",
             )
 
-    def release(self) -> None:
+    def promote(self) -> None:
         with self.downtime.timed("stand-by released"):
-            self.ctx.cutover.standby.release(self.new.host, server=self.new.server)
+            self.ctx.cutover.standby.promote(self.new.host, server=self.new.server)
 
     def complete_others(self) -> None:
         """Bring the other copies to the old zone's last record, so that they can join at once.

@@ -1,4 +1,4 @@
-"""The copy of onebaton's state that each node keeps (:mod:`onebaton.usecases.state_copy`)."""
+"""The copy of onebaton's state that each node keeps (``workflows/change/state_copy.py``)."""
 
 from collections.abc import Mapping
 

@@ -14,10 +14,10 @@ from onebaton.rollout import repair
 from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.progress import goal_of, half_done
-from onebaton.usecases.change import begin_change, make_step_context
-from onebaton.usecases.observation import observe
-from onebaton.usecases.target import Target, find_present_image
 from onebaton.views import ReportView
+from onebaton.workflows.change.change import begin_change, make_step_context
+from onebaton.workflows.observation import observe
+from onebaton.workflows.target.target import Target, find_present_image
 
 
 def abort_rollout(context: Context) -> ReportView:

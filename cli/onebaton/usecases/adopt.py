@@ -21,9 +21,9 @@ from onebaton.errors import ConfigError, UsageError
 from onebaton.health.hypervisor_checks import find_unsupported
 from onebaton.options import DEFAULT_CONFIG
 from onebaton.report.console import open_reporter
-from onebaton.usecases.observation import observe
-from onebaton.usecases.overlay import fetch_overlay
-from onebaton.usecases.own_secrets import make_scanner
+from onebaton.workflows.observation import observe
+from onebaton.workflows.target.overlay import fetch_overlay
+from onebaton.workflows.target.own_secrets import make_scanner
 
 __all__ = ["Access"]
 

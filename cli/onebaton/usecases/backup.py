@@ -8,10 +8,10 @@ from onebaton.backup.backup import Backup, BackupTaker, LatestBackup
 from onebaton.context import Context
 from onebaton.errors import RefusedError, UsageError
 from onebaton.model.world import World
-from onebaton.usecases.change import make_step_context, require_no_clone
-from onebaton.usecases.observation import observe
 from onebaton.util.lists import name_some
 from onebaton.views import BackupRow
+from onebaton.workflows.change.change import make_step_context, require_no_clone
+from onebaton.workflows.observation import observe
 
 
 def create_backup(context: Context, *, log_only: bool) -> BackupRow:

@@ -10,8 +10,8 @@ from onebaton.image.catalogue import PackageRow, changed_packages, list_packages
 from onebaton.image.inputs import list_inputs
 from onebaton.model.image import Image
 from onebaton.platform.factory import make_build
-from onebaton.usecases.change import require_no_clone
-from onebaton.usecases.target import Target
+from onebaton.workflows.change.change import require_no_clone
+from onebaton.workflows.target.target import Target
 
 
 def bake(context: Context, *, force: bool) -> Image:

@@ -4,10 +4,10 @@ from onebaton.backup.restore import restore_note
 from onebaton.context import Context
 from onebaton.errors import RefusedError
 from onebaton.rollout.bootstrap import plan_bootstrap
-from onebaton.usecases.change import Change, begin_change
-from onebaton.usecases.observation import observe_zone_or_nodes
-from onebaton.usecases.overlay import check_against_image
 from onebaton.views import ReportView
+from onebaton.workflows.change.change import Change, begin_change
+from onebaton.workflows.observation import observe_zone_or_nodes
+from onebaton.workflows.target.overlay import check_against_image
 
 
 def bootstrap(context: Context) -> ReportView:

@@ -27,9 +27,9 @@ from onebaton.rollout.steps.step import Stopwatch
 from onebaton.usecases.backup import choose_backup
 from onebaton.usecases.bake import bake_while_locked
 from onebaton.usecases.bootstrap import complete_zone
-from onebaton.usecases.change import begin_change, make_step_context, require_no_clone
-from onebaton.usecases.observation import observe, observe_once
-from onebaton.usecases.target import Target
+from onebaton.workflows.change.change import begin_change, make_step_context, require_no_clone
+from onebaton.workflows.observation import observe, observe_once
+from onebaton.workflows.target.target import Target
 
 PASSWORD_BYTES = 24
 #: ``onebaton clone NAME`` could not create a clone with the name of a subcommand.

@@ -22,7 +22,7 @@ from onebaton.options import Options
 from onebaton.platform.factory import make_module_platform
 from onebaton.report.console import open_reporter
 from onebaton.state.secrets import withhold_secret_env
-from onebaton.usecases.series import resolve_series
+from onebaton.workflows.target.series import resolve_series
 
 __all__ = ["Choices", "schema"]
 
@@ -43,7 +43,7 @@ def init(path: Path, choices: Choices, pipeline: System | None, *, force: bool) 
         yield f"wrote {path}; fill in your addresses, and run the commands in its first lines"
         yield from ignore_private_files(path)
         if choices.platform == "podman" and not choices.hosts:
-            yield "nodes run on this machine, for a trial; for production, set platform.hosts"
+            yield "nodes run on this machine, for a test; for production, set platform.hosts"
         yield f"then: onebaton config check --config {path}"
     if pipeline is not None:
         yield from _init_pipeline(pipeline, path, force=force)

@@ -4,7 +4,7 @@ from onebaton.backup.backup import latest
 from onebaton.backup.restore import restore_note
 from onebaton.context import Context
 from onebaton.model.cutover import CutoverState
-from onebaton.usecases.change import begin_change
+from onebaton.workflows.change.change import begin_change
 
 
 def destroy_zone(context: Context) -> str:

@@ -16,12 +16,12 @@ from onebaton.model.world import World
 from onebaton.node.access.answers import query_each
 from onebaton.operations.model import Origin
 from onebaton.rollout.steps.step import leader_of
-from onebaton.usecases.doctor_inputs import collect_inputs
-from onebaton.usecases.host_run import observe_hosts
-from onebaton.usecases.observation import observe
-from onebaton.usecases.plan import plan_steps, require_platform
 from onebaton.usecases.rollback_check import look_for_obstacles
-from onebaton.usecases.target import Target
+from onebaton.workflows.hypervisors.run import observe_hosts
+from onebaton.workflows.observation import observe
+from onebaton.workflows.planning.check_inputs import collect_inputs
+from onebaton.workflows.planning.plan import plan_steps, require_platform
+from onebaton.workflows.target.target import Target
 
 
 def examine(context: Context, *, window_s: float) -> DoctorView:

@@ -10,14 +10,14 @@ from onebaton.health import drift
 from onebaton.hypervisors.record import Records
 from onebaton.model.world import World
 from onebaton.node.inspection.facts import Configurations
-from onebaton.usecases.doctor_inputs import find_undecided
-from onebaton.usecases.observation import observe, survey_cloud
-from onebaton.usecases.outdated import find_unbaked
-from onebaton.usecases.overlay import add_edits, read_servers
-from onebaton.usecases.own_secrets import make_scanner
-from onebaton.usecases.renewal import plan_renewal
-from onebaton.usecases.target import Target
 from onebaton.util.lists import grouped, name_some
+from onebaton.workflows.observation import observe, survey_cloud
+from onebaton.workflows.planning.check_inputs import find_undecided
+from onebaton.workflows.target.outdated import find_unbaked
+from onebaton.workflows.target.overlay import add_edits, read_servers
+from onebaton.workflows.target.own_secrets import make_scanner
+from onebaton.workflows.target.renewal import plan_renewal
+from onebaton.workflows.target.target import Target
 
 #: Deadline of a call to an address where no server should answer, in seconds.
 STRANGER_S = 2.0

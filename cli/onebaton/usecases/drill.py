@@ -14,9 +14,9 @@ from onebaton.rollout.observed import choose_source
 from onebaton.rollout.steps.proof import require_parity_after_catch_up
 from onebaton.templates import moment
 from onebaton.usecases.backup import choose_backup, note_backup
-from onebaton.usecases.change import make_step_context
 from onebaton.usecases.clones import create_clone, remove_clone
 from onebaton.usecases.cloning import CloneRequest
+from onebaton.workflows.change.change import make_step_context
 
 CLONE = "drill"
 

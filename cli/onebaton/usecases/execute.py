@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from onebaton import shell
 from onebaton.context import Context
 from onebaton.errors import UnavailableError
-from onebaton.usecases.observation import find_machines, select_machines
+from onebaton.workflows.observation import find_machines, select_machines
 
 
 def execute(context: Context, words: Sequence[str], node: str | None, *, as_root: bool) -> int:

@@ -11,10 +11,10 @@ from onebaton.node.access.names import resolve_locally
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.steps.provision import Destroy
 from onebaton.rollout.steps.step import leader_of
-from onebaton.usecases.change import begin_change
-from onebaton.usecases.host_run import HostRun, observe_hosts, require_window
-from onebaton.usecases.observation import observe
 from onebaton.views import ReportView
+from onebaton.workflows.change.change import begin_change
+from onebaton.workflows.hypervisors.run import HostRun, observe_hosts, require_window
+from onebaton.workflows.observation import observe
 
 
 def finalize(context: Context) -> ReportView:

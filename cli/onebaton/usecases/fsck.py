@@ -6,9 +6,9 @@ from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError
 from onebaton.model.node import SshTarget
 from onebaton.node.migration.repair import by_subject, subject_of
-from onebaton.usecases.locking import lock_zone
-from onebaton.usecases.observation import observe
 from onebaton.util.plural import plural
+from onebaton.workflows.change.locking import lock_zone
+from onebaton.workflows.observation import observe
 
 #: How many findings a rollout's report names.
 NAMED = 5

@@ -19,14 +19,14 @@ from onebaton.review import plan_file
 from onebaton.review.artefact import HostsArtefact, PlanOptions
 from onebaton.review.use import HostsGuard
 from onebaton.rollout.steps.step import leader_of
-from onebaton.usecases.change import begin_change, require_no_clone
-from onebaton.usecases.host_run import HostRun, list_host_warnings, observe_hosts
-from onebaton.usecases.losses import suggesting_settings
-from onebaton.usecases.observation import observe
-from onebaton.usecases.plan import HOUR_S, read_key, read_settings
-from onebaton.usecases.review import NoGuard, require_trusted, use_plan_options
 from onebaton.util.plural import plural
 from onebaton.views import ReportView
+from onebaton.workflows.change.change import begin_change, require_no_clone
+from onebaton.workflows.hypervisors.run import HostRun, list_host_warnings, observe_hosts
+from onebaton.workflows.losses import suggesting_settings
+from onebaton.workflows.observation import observe
+from onebaton.workflows.planning.plan import HOUR_S, read_key, read_settings
+from onebaton.workflows.planning.review import NoGuard, require_trusted, use_plan_options
 
 PLAN, UPGRADE = "hypervisors plan", "hypervisors upgrade"
 

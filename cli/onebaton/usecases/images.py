@@ -10,9 +10,9 @@ from onebaton.image.catalogue import ImageRow, ImageView, Pruning, plan_pruning
 from onebaton.model.cutover import CutoverState
 from onebaton.model.image import Image, Schema
 from onebaton.platform.module import describe_external_image
-from onebaton.usecases.change import require_no_clone
 from onebaton.usecases.clones import list_nodes_of_clones
-from onebaton.usecases.target import read_revoked
+from onebaton.workflows.change.change import require_no_clone
+from onebaton.workflows.target.target import read_revoked
 
 
 def list_images(context: Context, images: tuple[Image, ...] = ()) -> tuple[ImageRow, ...]:

@@ -8,7 +8,7 @@ from onebaton.context import Context
 from onebaton.errors import UsageError
 from onebaton.model.node import SshTarget
 from onebaton.node.service.oned_log import LogLine, read_logs
-from onebaton.usecases.observation import find_machines, select_machines
+from onebaton.workflows.observation import find_machines, select_machines
 
 
 def stream_logs(

@@ -15,13 +15,13 @@ from onebaton.rollback.downgrade.chain import Chain
 from onebaton.rollout.observed import schema_of
 from onebaton.rollout.situation import Situation
 from onebaton.usecases.bake import bake
-from onebaton.usecases.losses import suggesting_settings
-from onebaton.usecases.observation import observe
-from onebaton.usecases.plan import HOUR_S, Decision, compose_plan, read_key, show_plan
 from onebaton.usecases.rehearse import rehearse
 from onebaton.usecases.revert import is_reverted, plan_revert
-from onebaton.usecases.target import Target
-from onebaton.usecases.workloads import needs_trials
+from onebaton.workflows.losses import suggesting_settings
+from onebaton.workflows.observation import observe
+from onebaton.workflows.planning.plan import HOUR_S, Decision, compose_plan, read_key, show_plan
+from onebaton.workflows.planning.workloads import needs_trials
+from onebaton.workflows.target.target import Target
 
 
 @dataclass(frozen=True, slots=True)

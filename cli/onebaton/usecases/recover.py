@@ -13,12 +13,12 @@ from onebaton.operations.model import Origin
 from onebaton.rollout.gates import one_leader, quorum_holds
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.step import leader_of
-from onebaton.usecases.change import Change, begin_change, require_no_clone
-from onebaton.usecases.equalize import Equalizer, parse_choices
-from onebaton.usecases.observation import observe, observe_uncompared
-from onebaton.usecases.stopped_zone import start_stopped_zone
 from onebaton.util.plural import plural
 from onebaton.views import ReportView
+from onebaton.workflows.change.change import Change, begin_change, require_no_clone
+from onebaton.workflows.observation import observe, observe_uncompared
+from onebaton.workflows.recovery.equalize import Equalizer, parse_choices
+from onebaton.workflows.recovery.stopped_zone import start_stopped_zone
 
 
 def recover(

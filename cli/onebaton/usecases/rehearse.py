@@ -16,15 +16,15 @@ from onebaton.model.node import ClonePhase, SshTarget
 from onebaton.rehearsal.isolation import pack_isolation
 from onebaton.rehearsal.rehearse import Rehearsal, key_of, save_rehearsal
 from onebaton.rollout.steps.step import Stopwatch
-from onebaton.usecases.change import begin_change, make_step_context, name_run
 from onebaton.usecases.clones import create_clone, remove_clone
 from onebaton.usecases.cloning import CloneRequest
-from onebaton.usecases.doctor_inputs import collect_cloud_inputs
-from onebaton.usecases.losses import suggest_settings, suggesting_settings
-from onebaton.usecases.observation import observe
-from onebaton.usecases.overlay import check_against_image
 from onebaton.usecases.rollout import roll_out
 from onebaton.views import RehearsalView, WorkloadsView
+from onebaton.workflows.change.change import begin_change, make_step_context, name_run
+from onebaton.workflows.losses import suggest_settings, suggesting_settings
+from onebaton.workflows.observation import observe
+from onebaton.workflows.planning.check_inputs import collect_cloud_inputs
+from onebaton.workflows.target.overlay import check_against_image
 from onebaton.workloads.findings import list_refusals
 
 #: Name of a clone that is created for one rehearsal.

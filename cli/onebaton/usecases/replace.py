@@ -16,10 +16,10 @@ from onebaton.rollout.repair import begin_replacement, find_member, plan_replace
 from onebaton.rollout.steps.provision import Destroy
 from onebaton.rollout.steps.retire import Discard, Fence
 from onebaton.rollout.steps.step import REPLAN_REMEDY, Step
-from onebaton.usecases.change import Change, begin_change
-from onebaton.usecases.observation import observe
-from onebaton.usecases.target import Target, find_present_image
 from onebaton.views import ReportView
+from onebaton.workflows.change.change import Change, begin_change
+from onebaton.workflows.observation import observe
+from onebaton.workflows.target.target import Target, find_present_image
 
 
 def replace_node(context: Context, node: str) -> ReportView:

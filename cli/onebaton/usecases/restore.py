@@ -22,10 +22,15 @@ from onebaton.rollout.steps.step import run_step
 from onebaton.templates import moment
 from onebaton.usecases.backup import choose_backup, read_backups
 from onebaton.usecases.bootstrap import complete_zone
-from onebaton.usecases.change import Change, begin_change, make_step_context, require_no_clone
-from onebaton.usecases.observation import observe
 from onebaton.util.lists import name_some
 from onebaton.views import ReportView
+from onebaton.workflows.change.change import (
+    Change,
+    begin_change,
+    make_step_context,
+    require_no_clone,
+)
+from onebaton.workflows.observation import observe
 
 
 def restore_zone(context: Context, name: str | None, gone: str | None) -> ReportView:

@@ -9,12 +9,12 @@ from onebaton.review.plan_file import PlanFile
 from onebaton.review.use import RollbackGuard
 from onebaton.rollback.plan import plan_rollback, require_possible
 from onebaton.rollback.refusals import refuse_obstacles
-from onebaton.usecases.observation import observe
-from onebaton.usecases.plan import HOUR_S, read_settings
-from onebaton.usecases.review import require_trusted, use_plan_options
 from onebaton.usecases.rollback import roll_back
 from onebaton.usecases.rollback_check import find_obstacles
 from onebaton.views import ReportView
+from onebaton.workflows.observation import observe
+from onebaton.workflows.planning.plan import HOUR_S, read_settings
+from onebaton.workflows.planning.review import require_trusted, use_plan_options
 
 
 def is_reverted(context: Context) -> bool:

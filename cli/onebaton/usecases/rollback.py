@@ -31,15 +31,15 @@ from onebaton.rollback.plan import (
 from onebaton.rollback.sides import find_sides, may_have_served, old_machines
 from onebaton.rollback.undo import ReturnToNew, close_decision, has_open_decision, is_to_be_undone
 from onebaton.rollout.plan import Plan
-from onebaton.usecases import old_servers
-from onebaton.usecases.change import Change, begin_change, make_step_context
-from onebaton.usecases.driver_sync import follow_up_drivers
-from onebaton.usecases.forecast import read_rollback_durations
-from onebaton.usecases.host_run import HostRun
-from onebaton.usecases.locking import lock_zone
-from onebaton.usecases.observation import observe
 from onebaton.usecases.rollback_check import find_obstacles, require_complete_source
 from onebaton.views import ClosingNote, ReportView
+from onebaton.workflows import old_servers
+from onebaton.workflows.change.change import Change, begin_change, make_step_context
+from onebaton.workflows.change.locking import lock_zone
+from onebaton.workflows.forecast import read_rollback_durations
+from onebaton.workflows.hypervisors.driver_sync import follow_up_drivers
+from onebaton.workflows.hypervisors.run import HostRun
+from onebaton.workflows.observation import observe
 
 _observe = partial(observe, for_rollback=True)
 _NEXT = ClosingNote(

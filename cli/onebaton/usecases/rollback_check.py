@@ -28,14 +28,14 @@ from onebaton.rollback.sides import (
     old_machines,
 )
 from onebaton.templates import moment
-from onebaton.usecases import old_servers
-from onebaton.usecases.change import make_step_context
-from onebaton.usecases.forecast import read_rollback_durations
-from onebaton.usecases.host_run import observe_hosts
-from onebaton.usecases.locking import lock_zone
-from onebaton.usecases.observation import observe
 from onebaton.util.lists import name_some
 from onebaton.views import RollbackView
+from onebaton.workflows import old_servers
+from onebaton.workflows.change.change import make_step_context
+from onebaton.workflows.change.locking import lock_zone
+from onebaton.workflows.forecast import read_rollback_durations
+from onebaton.workflows.hypervisors.run import observe_hosts
+from onebaton.workflows.observation import observe
 
 #: How often ``status --watch`` searches the database.
 REFRESH_S = 60.0

@@ -27,19 +27,18 @@ from onebaton.rollout.staging.operations import WaitForOperations
 from onebaton.rollout.staging.progress import Approval, is_unfinished
 from onebaton.rollout.staging.soak import SoakZone
 from onebaton.rollout.staging.state import Staging
-from onebaton.usecases.change import Change, begin_change
-from onebaton.usecases.driver_sync import follow_up_drivers
 from onebaton.usecases.fsck import repair_after_migration
-from onebaton.usecases.host_run import HostRun
-from onebaton.usecases.initial_checks import InitialChecks
-from onebaton.usecases.losses import suggesting_settings
-from onebaton.usecases.observation import observe
-from onebaton.usecases.old_servers import read_inherited
-from onebaton.usecases.operation_steps import DeliverResults, RecoverOperations
-from onebaton.usecases.plan import Decision, add_hosts, decide
-from onebaton.usecases.renewal import plan_renewal
 from onebaton.usecases.revert import apply_revert
-from onebaton.usecases.review import (
+from onebaton.views import ReportView
+from onebaton.workflows.change.change import Change, begin_change
+from onebaton.workflows.hypervisors.driver_sync import follow_up_drivers
+from onebaton.workflows.hypervisors.run import HostRun
+from onebaton.workflows.losses import suggesting_settings
+from onebaton.workflows.observation import observe
+from onebaton.workflows.old_servers import read_inherited
+from onebaton.workflows.operations.steps import DeliverResults, RecoverOperations
+from onebaton.workflows.planning.plan import Decision, add_hosts, decide
+from onebaton.workflows.planning.review import (
     NoGuard,
     confirm_plan,
     fetch_plan_file,
@@ -47,14 +46,15 @@ from onebaton.usecases.review import (
     keep_plan_file,
     use_plan_options,
 )
-from onebaton.usecases.rollout_steps import (
+from onebaton.workflows.planning.workloads import LastTrials
+from onebaton.workflows.rollout.initial_checks import InitialChecks
+from onebaton.workflows.rollout.steps import (
     CheckCloud,
     RestartChangedNodes,
     UpdateNewNodes,
     UpgradeHypervisors,
 )
-from onebaton.usecases.workloads import LastTrials
-from onebaton.views import ReportView
+from onebaton.workflows.target.renewal import plan_renewal
 
 
 def roll_out(given: Context, show_plan: Callable[[PlanView], None] | None = None) -> ReportView:

@@ -10,10 +10,10 @@ from onebaton.context import Context
 from onebaton.hypervisors.record import Records
 from onebaton.model.facts import Unknown
 from onebaton.report.status import StatusView, status_view
-from onebaton.usecases.locking import describe_holder
-from onebaton.usecases.observation import observe_once, read_alert, survey_zones
 from onebaton.usecases.rollback_check import RollbackNotes
-from onebaton.usecases.target import read_revoked
+from onebaton.workflows.change.locking import describe_holder
+from onebaton.workflows.observation import observe_once, read_alert, survey_zones
+from onebaton.workflows.target.target import read_revoked
 
 
 def open_status(context: Context) -> Callable[[], StatusView]:

@@ -22,9 +22,9 @@ from onebaton.state import journal
 from onebaton.state.secrets import hide
 from onebaton.usecases.doctor import examine
 from onebaton.usecases.logs import format_lines
-from onebaton.usecases.observation import find_machines
-from onebaton.usecases.plan import show_plan
 from onebaton.usecases.status import open_status
+from onebaton.workflows.observation import find_machines
+from onebaton.workflows.planning.plan import show_plan
 
 #: The archive holds this many of the last runs, and lines of each log.
 RUNS, LOG_LINES = 5, 2000

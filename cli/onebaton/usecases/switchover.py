@@ -1,22 +1,12 @@
 """``switchover``: move the leadership to a follower. Any image will do."""
 
-from collections.abc import Callable
-from dataclasses import replace
-
 from onebaton.context import Context
-from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model.world import World
+from onebaton.errors import StepFailedError
 from onebaton.operations.recovery import StrandedError
-from onebaton.rollout.desired import DesiredState
-from onebaton.rollout.observed import is_stopped_and_masked, parked
-from onebaton.rollout.plan import Plan
-from onebaton.rollout.repair import find_member
-from onebaton.rollout.seeds import is_in_log_window
-from onebaton.rollout.steps.hand_over import HandOver
-from onebaton.rollout.switchover import Switchover, begin_switchover, plan_switchover
-from onebaton.usecases.change import Change, begin_change, make_step_context
-from onebaton.usecases.observation import observe
 from onebaton.views import ReportView
+from onebaton.workflows.change.change import begin_change
+from onebaton.workflows.observation import observe
+from onebaton.workflows.servers import carry_out_switchover, choose_switchover
 
 
 def switch_over(context: Context, node: str | None = None) -> ReportView:
@@ -51,52 +41,3 @@ def switch_over(context: Context, node: str | None = None) -> ReportView:
         if failure is not None:
             raise failure
         return report
-
-
-def choose_switchover(
-    context: Context, desired: DesiredState, world: World, node: str | None
-) -> Switchover:
-    """The switchover that an interrupted run began, or else a new one."""
-    successor = find_member(world, node) if node is not None else None
-    new = Switchover(desired, world, begin_switchover(desired, world, successor))
-    noted = context.notes.switchover.load()
-    if noted is None:
-        return new
-    if node is None or new.record.successor == noted.successor:
-        return Switchover(desired, world, noted, is_begun=True)
-    # Another successor may be named, unless the old leader has yet to return.
-    if any(m.host.name == noted.leader and m.raft is None for m in world.members):
-        raise RefusedError(
-            f"the switchover from {noted.leader} to {noted.successor} is unfinished",
-            resolution="Finish that first: `onebaton switchover`.",
-        )
-    return replace(new, is_begun=True)
-
-
-def make_planner(context: Context, command: str) -> Callable[[Switchover], Plan]:
-    pending, retry_command = context.notes.read_pending(), context.options.command_line(command)
-    return lambda situation: plan_switchover(situation, pending, retry_command=retry_command)
-
-
-def carry_out_switchover(change: Change, situation: Switchover) -> None:
-    """Record the switchover, and take its steps. The caller removes the record."""
-    context = change.context
-    plan = make_planner(context, change.command)
-    if not plan(situation).steps:
-        change.recover(situation.world)
-        return
-    context.notes.switchover.save(situation.record)
-    _verify_earlier_hand_over(context, situation)
-    change.take_steps(
-        lambda world: plan(replace(situation, world=world, is_begun=True)), probed="servers"
-    )
-
-
-def _verify_earlier_hand_over(context: Context, situation: Switchover) -> None:
-    """An interrupted run may not have checked yet that the new leader has every write."""
-    old, leader = situation.old_leader, situation.leader
-    if old is None or old.facts is None or leader is None or parked(old):
-        return
-    position = old.facts.database and replace(old.facts.database, passed_over=None)
-    if is_stopped_and_masked(old) and is_in_log_window(situation, position):
-        HandOver(old.server, leader.host.name).verify(make_step_context(context), situation.world)

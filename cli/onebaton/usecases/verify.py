@@ -7,9 +7,9 @@ from onebaton.context import Context
 from onebaton.divergence.findings import check_data
 from onebaton.errors import RefusedError
 from onebaton.rollout.recorder import RunRecorder
-from onebaton.usecases.change import guard_cloud, name_run, update_prometheus
-from onebaton.usecases.observation import observe, read_alert
 from onebaton.views import ReportView
+from onebaton.workflows.change.change import guard_cloud, name_run, update_prometheus
+from onebaton.workflows.observation import observe, read_alert
 
 
 def verify_cloud(context: Context) -> tuple[ReportView, CloudError | None]:

@@ -16,7 +16,7 @@ from tests.fakes.store import MemoryStore
 from onebaton import main
 from onebaton.image.catalogue import Catalogue
 from onebaton.model.image import Image
-from onebaton.usecases.target import Target
+from onebaton.workflows.target.target import Target
 
 
 @dataclass

@@ -294,7 +294,7 @@ class FakeStandBy:
             machine.fenced = machine.masked = False
             machine.known_servers, machine.next_servers = frozenset({server.known_as}), None
 
-    def release(self, host: SshTarget, *, server: Server) -> None:
+    def promote(self, host: SshTarget, *, server: Server) -> None:
         if self._asked(host).fenced:
             self.unfence(host, server=server)
         with self._cluster.change(f"release {host.name}", before_s=0.1):

@@ -40,8 +40,9 @@ from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.events import StepBegun
 from onebaton.rollout.steps.step import Step, StepContext
 from onebaton.state.lock import this_process
-from onebaton.usecases import change, observation
 from onebaton.views import ReportView
+from onebaton.workflows import observation
+from onebaton.workflows.change import change
 
 OLD, NEW = image("6.10.0"), image("6.10.5")
 

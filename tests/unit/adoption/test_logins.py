@@ -25,7 +25,8 @@ from onebaton.errors import OnebatonError, UnavailableError
 from onebaton.main import main
 from onebaton.model.secret import Secret
 from onebaton.options import Options
-from onebaton.usecases import own_secrets, support
+from onebaton.usecases import support
+from onebaton.workflows.target import own_secrets
 
 PASSWORD = "t0k/en@1"
 KEY = "-----BEGIN PGP PUBLIC KEY BLOCK-----\n\nmQINBF\n-----END PGP PUBLIC KEY BLOCK-----\n"

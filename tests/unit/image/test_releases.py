@@ -14,7 +14,7 @@ from onebaton.errors import ConfigError, UsageError
 from onebaton.image.releases import locate_release
 from onebaton.options import Options
 from onebaton.usecases.configuration import Choices, init
-from onebaton.usecases.series import resolve_series
+from onebaton.workflows.target.series import resolve_series
 
 RELEASES = {"6.10": "6.10.0", "7.2.0": "7.2.0", "7.4.0": "7.4.0", "7.4": "7.4.1"}
 

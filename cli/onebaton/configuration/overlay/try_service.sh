@@ -2,7 +2,7 @@
 # On a node whose oned has not started: start a service once, to see that it accepts its settings.
 # Most services run only on the leader, so that is otherwise not known before the failover.
 #
-# During the trial its addresses are those of the loopback, where no oned answers.
+# During the check its addresses are those of the loopback, where no oned answers.
 : "${service:?}" "${file:?}" "${vips:?}"
 source ../../node/access/errors.sh
 

@@ -11,7 +11,7 @@
 source ../../node/service/unit.sh
 
 held=/var/lib/onebaton/held
-# shellcheck disable=SC2034 # for pause_election.sh and release.sh
+# shellcheck disable=SC2034 # for pause_election.sh and promote.sh
 list_pipe=/run/onebaton-list
 drop_in=/etc/systemd/system/$unit.d/91-onebaton-held.conf
 
@@ -44,7 +44,7 @@ require_running() {
 }
 
 # unfence SERVER: undo all that holds the running oned, except for its server list and lock file.
-# SERVER is its entry for the list of known servers, such as 3@10.0.0.21. release.sh enables and
+# SERVER is its entry for the list of known servers, such as 3@10.0.0.21. promote.sh enables and
 # reloads the unit: here that would slow the last batch down.
 unfence() {
   require_running

@@ -127,13 +127,13 @@ class SshStandBy:
         text = shell.script("cutover/nodes/unfence.sh", server=server.known_as)
         self.nodes.run(host, text, "ending the isolation")
 
-    def release(self, host: SshTarget, *, server: Server) -> None:
+    def promote(self, host: SshTarget, *, server: Server) -> None:
         own = self.nodes.own(host)
         statement = self._real_lists.pop(host, None)
         last = self.copies.last_batches.get(host)
         if statement is None or (last is not None and ZONES in last.rows):
             statement = object_xml.statement(own, self.nodes.zone_id, (server,), enabled=True)
-        text = self.nodes.script("cutover/nodes/release.sh", server=server.known_as)
+        text = self.nodes.script("cutover/nodes/promote.sh", server=server.known_as)
         self.nodes.run(host, text, "releasing oned", stdin=statement)
 
     def start(self, host: SshTarget) -> None:

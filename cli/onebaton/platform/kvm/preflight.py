@@ -63,7 +63,7 @@ class Preflight:
                 f"{self.name} has no KVM",
                 "libvirt offers no x86-64 machine of the type kvm there",
                 "Enable virtualisation in its firmware and load the module kvm_intel or kvm_amd. "
-                "For a trial, set platform.emulated.",
+                "For a test, set platform.emulated.",
             )
         if self.settings.shares and self.facts.version < _VIRTIOFS:
             yield Requirement.KVM.unmet(

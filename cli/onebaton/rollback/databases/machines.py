@@ -33,7 +33,8 @@ class Machines:
         return own if purpose == "own" else derive_name(own, f"_{purpose}")
 
     def script(self, name: str, /, **parameters: object) -> str:
-        places = {place: self.name(place) for place in ("converted", "original", "trial")}
+        places = {place: self.name(place) for place in ("converted", "original")}
+        places["scratch"] = self.name("trial")
         known = {"database": self.name("own"), "ssh_port": self.nodes.ssh_port, **places}
         return shell.script(name, known, **parameters)
 

@@ -3,8 +3,8 @@
 #
 #   converted  a copy that gets the writes since the cut, and then takes the place of its own
 #   original   its own, after that exchange
-#   trial      a copy of the converted one, for the old release's oned and fsck
-: "${database:?}" "${converted:?}" "${original:?}" "${trial:?}"
+#   scratch    a copy of the converted one, for the old release's oned and fsck
+: "${database:?}" "${converted:?}" "${original:?}" "${scratch:?}"
 source ../../node/migration/databases.sh
 source ../../node/database/sqlite.sh
 

@@ -129,7 +129,7 @@ class Proof:
         inherited: list[str] = []
         for own in (new, old, *[new] * (FSCK_ROUNDS - 2)):
             machines.reporter.progress(f"running the old onedb fsck on {old.name}")
-            script = machines.script("rollback/databases/trial_fsck.sh")
+            script = machines.script("rollback/databases/scratch_fsck.sh")
             run = read_onedb(
                 machines.nodes.run(old, script, "onedb fsck", timeout_s=ONEDB_TIMEOUT_S)
             )
@@ -162,7 +162,7 @@ class Proof:
         chunks = in_chunks([*calls])
         stdin = "".join(_encode_calls(session.rstrip("\n"), chunk) for chunk in chunks)
         script = machines.script(
-            "rollback/databases/trial_read.sh", start_s=int(START_S * nodes.ssh.deadline_factor)
+            "rollback/databases/scratch_read.sh", start_s=int(START_S * nodes.ssh.deadline_factor)
         )
         lines = nodes.run(old, script, what, stdin=stdin, timeout_s=ONEDB_TIMEOUT_S).splitlines()
         answered = zip(chunks, lines, strict=True)

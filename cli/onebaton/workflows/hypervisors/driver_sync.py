@@ -5,8 +5,8 @@ from onebaton.health.hypervisor_checks import describe_incompatible, list_remain
 from onebaton.hypervisors.sync import report_outdated, update_drivers
 from onebaton.rollout.runner import Outcome
 from onebaton.rollout.steps.step import leader_of
-from onebaton.usecases.change import Change, make_step_context
-from onebaton.usecases.observation import observe
+from onebaton.workflows.change.change import Change, make_step_context
+from onebaton.workflows.observation import observe
 
 
 def follow_up_drivers(change: Change, *, every: bool = False) -> tuple[Outcome, tuple[str, ...]]:

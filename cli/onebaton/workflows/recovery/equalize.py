@@ -16,10 +16,10 @@ from onebaton.errors import InterruptedRunError, OnebatonError, StepFailedError,
 from onebaton.model.finding import refuse_if_any
 from onebaton.model.world import Comparison, World
 from onebaton.rollout.steps.step import leader_of
-from onebaton.usecases.change import Change
 from onebaton.util.lists import name_some
 from onebaton.util.plural import plural
 from onebaton.views import StepRow
+from onebaton.workflows.change.change import Change
 
 STEP_ID = "rows:repair"
 #: In the state, for the versions that were replaced.

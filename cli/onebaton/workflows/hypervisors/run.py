@@ -15,10 +15,10 @@ from onebaton.model.world import World
 from onebaton.options import HostRequest
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.staging.boundaries import explain_closed
-from onebaton.usecases.change import Change, make_step_context
-from onebaton.usecases.observation import observe
-from onebaton.usecases.park import park_server, unpark_server
 from onebaton.util.plural import plural
+from onebaton.workflows.change.change import Change, make_step_context
+from onebaton.workflows.observation import observe
+from onebaton.workflows.servers import park_server, unpark_server
 
 
 def observe_hosts(

@@ -2,9 +2,9 @@
 # On an old server: run its `onedb fsck --dry` on the converted database. Prints what
 # node/migration/onedb.sh prints.
 source ../../node/migration/floating_leases.sh
-source trial.sh
+source scratch.sh
 
-begin_trial "$converted"
+begin_scratch "$converted"
 options=(-S localhost -u onebaton_trial -d "$converted" ${encoding:+--encoding "$encoding"})
 if uses_sqlite; then options=(--sqlite "$own_file.converted"); fi
 write_fsck_correction $home/leases.rb

@@ -7,16 +7,16 @@ from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.model.world import World
 from onebaton.rollout.gates import FINALIZE_OR_UNDO
 from onebaton.rollout.plan import Plan
-from onebaton.usecases.overlay import (
+from onebaton.util.lists import list_changes, name_some
+from onebaton.workflows.target.overlay import (
     check_against_image,
     find_conflicts,
     list_misspelt,
     read_image_files,
     read_servers,
 )
-from onebaton.usecases.own_secrets import make_scanner
-from onebaton.usecases.target import Target
-from onebaton.util.lists import list_changes, name_some
+from onebaton.workflows.target.own_secrets import make_scanner
+from onebaton.workflows.target.target import Target
 
 NAMED = 10
 _DRIVERS, _HOOKS = " /var/lib/one/remotes/", " /var/lib/one/remotes/hooks/"

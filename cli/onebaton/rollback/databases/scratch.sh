@@ -8,21 +8,21 @@ source places.sh
 home=/var/tmp/onebaton-trial
 account="'onebaton_trial'@'localhost'"
 
-end_trial() {
+end_scratch() {
   kill_matching -u oneadmin -f "^$home/"
   rm -rf $home
   if ! uses_sqlite; then
-    drop "$trial"
+    drop "$scratch"
     sql -e "DROP USER IF EXISTS $account"
   fi
 }
 
-# begin_trial DATABASE: sets $password.
-begin_trial() {
+# begin_scratch DATABASE: sets $password.
+begin_scratch() {
   take_turn
   cd /
-  end_trial
-  trap end_trial EXIT
+  end_scratch
+  trap end_scratch EXIT
   trap 'exit 1' TERM HUP PIPE
   mkdir -m 0700 $home
   # The end satisfies a password policy.
@@ -31,16 +31,16 @@ begin_trial() {
     GRANT ALL PRIVILEGES ON \`$1\`.* TO $account"
 }
 
-# Make the trial database, which may be changed, from the converted one.
+# Make the scratch database, which may be changed, from the converted one.
 copy_converted() {
   local dump=mariadb-dump; command -v "$dump" >/dev/null || dump=mysqldump
   mkdir $home/var
   if uses_sqlite; then
     cp "$own_file.converted" $home/var/one.db
   else
-    create "$trial"
+    create "$scratch"
     HOME=/root "$dump" --single-transaction --quick --hex-blob --no-tablespaces --max-allowed-packet=1G \
-      --default-character-set=utf8mb4 "$converted" | sql "$trial" &>/dev/null
+      --default-character-set=utf8mb4 "$converted" | sql "$scratch" &>/dev/null
   fi
 }
 

@@ -21,8 +21,8 @@ from onebaton.errors import ConfigError
 from onebaton.model.image import Image
 from onebaton.model.node import Node, NodeState
 from onebaton.model.world import Member, World
-from onebaton.usecases.overlay import read_own_image
 from onebaton.util.lists import grouped
+from onebaton.workflows.target.overlay import read_own_image
 
 
 @dataclass

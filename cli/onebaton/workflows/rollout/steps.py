@@ -10,10 +10,10 @@ from onebaton.rollout.interim import NextAction
 from onebaton.rollout.plan import plan_restarts
 from onebaton.rollout.stages import StagedPlan
 from onebaton.rollout.staging.state import LeaderChangeStep, StageStep
-from onebaton.usecases.change import Change, make_step_context
-from onebaton.usecases.host_run import HostRun
-from onebaton.usecases.initial_checks import InitialChecks
-from onebaton.usecases.workloads import LastTrials
+from onebaton.workflows.change.change import Change, make_step_context
+from onebaton.workflows.hypervisors.run import HostRun
+from onebaton.workflows.planning.workloads import LastTrials
+from onebaton.workflows.rollout.initial_checks import InitialChecks
 
 #: A run repeats the hypervisors' pre-flight before their waves only after this time.
 PREFLIGHT_VALID_S = 1800.0

@@ -16,8 +16,8 @@ from onebaton.model.image import UNKNOWN_SCHEMA, Image, short_name
 from onebaton.model.world import World
 from onebaton.rehearsal.rehearse import newest_rehearsal
 from onebaton.rollout.desired import CutoverOptions, DesiredState
-from onebaton.usecases.revision import Revisions
 from onebaton.util.lists import list_changes
+from onebaton.workflows.target.revision import Revisions
 
 DAY_S = 86400.0
 

@@ -13,9 +13,9 @@ from onebaton.errors import OnebatonError
 from onebaton.model.facts import FrontEndFacts
 from onebaton.model.node import SshTarget
 from onebaton.model.zone import majority
-from onebaton.usecases.change import Change, make_step_context
-from onebaton.usecases.observation import observe_once
 from onebaton.views import StepRow
+from onebaton.workflows.change.change import Change, make_step_context
+from onebaton.workflows.observation import observe_once
 
 STEP_ID = "servers:start"
 

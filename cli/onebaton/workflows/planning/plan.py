@@ -34,14 +34,14 @@ from onebaton.rollout.situation import Situation
 from onebaton.rollout.stages import WINDOW_STAGES, StagedPlan, assign_stages
 from onebaton.rollout.steps.step import leader_of
 from onebaton.state.secrets import resolve, withhold_secret_env
-from onebaton.usecases.doctor_inputs import collect_inputs
-from onebaton.usecases.forecast import read_durations
-from onebaton.usecases.host_run import list_host_warnings, observe_hosts
-from onebaton.usecases.observation import observe
-from onebaton.usecases.outdated import Differences, compare_repository
-from onebaton.usecases.renewal import plan_renewal
-from onebaton.usecases.target import Target
-from onebaton.usecases.workloads import advise_trials, judge_trials
+from onebaton.workflows.forecast import read_durations
+from onebaton.workflows.hypervisors.run import list_host_warnings, observe_hosts
+from onebaton.workflows.observation import observe
+from onebaton.workflows.planning.check_inputs import collect_inputs
+from onebaton.workflows.planning.workloads import advise_trials, judge_trials
+from onebaton.workflows.target.outdated import Differences, compare_repository
+from onebaton.workflows.target.renewal import plan_renewal
+from onebaton.workflows.target.target import Target
 
 #: How long the zone is watched for an election before a plan, in seconds: four heartbeats.
 WATCHED_S = 2.0

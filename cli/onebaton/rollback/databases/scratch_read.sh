@@ -6,9 +6,9 @@
 # This oned is fenced by its configuration, as the machine may be a hypervisor and so cannot get a
 # firewall. It listens on loopback, and has no Raft, no hooks, and drivers that do nothing.
 : "${start_s:?}"
-source trial.sh
+source scratch.sh
 
-begin_trial "$trial"
+begin_scratch "$scratch"
 cat > $home/requests
 copy_converted
 mkdir -p $home/etc $home/var/{lock,vms,.one}
@@ -23,7 +23,7 @@ own_port=12633
 while [ -n "$(ss -Htan "sport = :$own_port or sport = :$((own_port + 1))")" ]; do own_port=$((own_port + 2)); done
 printf 'read -r _; echo "INIT SUCCESS -"; exec cat >/dev/null\n' > $home/driver
 backend="BACKEND = \"mysql\", SERVER = \"localhost\", PORT = 0, USER = \"onebaton_trial\",
-  PASSWD = \"$password\", DB_NAME = \"$trial\"${encoding:+, ENCODING = \"$encoding\"}"
+  PASSWD = \"$password\", DB_NAME = \"$scratch\"${encoding:+, ENCODING = \"$encoding\"}"
 if uses_sqlite; then backend='BACKEND = "sqlite"'; fi
 {
   cat <<CONF
@@ -48,7 +48,7 @@ setsid setpriv --reuid oneadmin --regid oneadmin --init-groups env HOME=$home/va
   ONE_AUTH=$home/var/.one/one_auth $home/trial-oned -f </dev/null &> $home/out 9>&- &
 server=$!
 disown
-trap 'kill -KILL -- -$server 2>/dev/null || true; end_trial' EXIT
+trap 'kill -KILL -- -$server 2>/dev/null || true; end_scratch' EXIT
 deadline=$((SECONDS + start_s))
 until [ -n "$(ss -Hltn "sport = :$own_port")" ]; do
   kill -0 $server 2>/dev/null && [ $SECONDS -lt $deadline ] ||

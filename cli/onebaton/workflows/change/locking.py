@@ -13,7 +13,7 @@ from onebaton.model.world import World
 from onebaton.operations.guard import DowntimeGuard
 from onebaton.state.lock import is_provably_dead, this_process
 from onebaton.state.zone_lock import ZoneLock, list_answering, read_owners
-from onebaton.usecases.observation import read_servers
+from onebaton.workflows.observation import read_servers
 from onebaton.zone.settle import SILENCE_S
 
 

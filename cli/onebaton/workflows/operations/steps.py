@@ -9,9 +9,9 @@ from onebaton.rollout.interim import InterimStep, NextAction
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.runner import Runner
 from onebaton.rollout.steps.provision import Destroy
-from onebaton.usecases.interrupted import RecoveryRun
-from onebaton.usecases.observation import observe
 from onebaton.util.plural import plural
+from onebaton.workflows.observation import observe
+from onebaton.workflows.operations.interrupted import RecoveryRun
 
 
 @dataclass

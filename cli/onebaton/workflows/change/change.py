@@ -33,15 +33,15 @@ from onebaton.rollout.signals import StopRequests
 from onebaton.rollout.steps.step import StepContext
 from onebaton.state.journal import Journal
 from onebaton.state.zone_lock import ZoneLock
-from onebaton.usecases.forecast import Forecast, read_durations
-from onebaton.usecases.interrupted import RecoveryRun
-from onebaton.usecases.locking import LockCheckingGuard, lock_zone
-from onebaton.usecases.observation import observe, observe_once, read_alert
-from onebaton.usecases.operation_steps import DeliverResults, RecoverOperations
-from onebaton.usecases.operation_wait import OperationWait
-from onebaton.usecases.state_copy import StateCopy, require_current_state
-from onebaton.usecases.target import Target
 from onebaton.views import ClosingNote, GapRow, ReportView
+from onebaton.workflows.change.locking import LockCheckingGuard, lock_zone
+from onebaton.workflows.change.state_copy import StateCopy, require_current_state
+from onebaton.workflows.forecast import Forecast, read_durations
+from onebaton.workflows.observation import observe, observe_once, read_alert
+from onebaton.workflows.operations.interrupted import RecoveryRun
+from onebaton.workflows.operations.steps import DeliverResults, RecoverOperations
+from onebaton.workflows.operations.wait import OperationWait
+from onebaton.workflows.target.target import Target
 
 Probed = Literal["nothing", "vip", "servers"]
 

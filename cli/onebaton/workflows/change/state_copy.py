@@ -22,7 +22,7 @@ from onebaton.rollout.steps.retire import Swap
 from onebaton.rollout.steps.step import Step
 from onebaton.state import journal
 from onebaton.state.store import Note, is_key
-from onebaton.usecases.locking import lock_zone
+from onebaton.workflows.change.locking import lock_zone
 
 _CUTOVER = "cutover.json"
 #: A copy replaces these, and its lack of one removes it.

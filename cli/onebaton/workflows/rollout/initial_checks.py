@@ -10,9 +10,9 @@ from onebaton.model.losses import offer_losses
 from onebaton.model.node import Node
 from onebaton.model.world import World
 from onebaton.rollout.desired import DesiredState
-from onebaton.usecases.change import Change
-from onebaton.usecases.doctor_inputs import find_undecided
-from onebaton.usecases.plan import Decision
+from onebaton.workflows.change.change import Change
+from onebaton.workflows.planning.check_inputs import find_undecided
+from onebaton.workflows.planning.plan import Decision
 
 
 @dataclass(frozen=True, slots=True)

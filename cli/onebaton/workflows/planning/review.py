@@ -18,8 +18,8 @@ from onebaton.review.plan_file import PlanFile
 from onebaton.rollout.events import Event
 from onebaton.rollout.plan import Plan
 from onebaton.state.store import DirectoryStore
-from onebaton.usecases.observation import observe
-from onebaton.usecases.plan import Decision, read_settings
+from onebaton.workflows.observation import observe
+from onebaton.workflows.planning.plan import Decision, read_settings
 
 #: In the state: a copy of the plan file that the latest rollout was run with.
 KEPT_PLAN = "reviewed-plan.json"

@@ -16,8 +16,8 @@ from onebaton.rollout.observed import stage_of
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.proof import ship_until_caught_up
 from onebaton.rollout.steps.step import host_named, leader_of
-from onebaton.usecases.change import make_step_context
 from onebaton.views import WorkloadsView
+from onebaton.workflows.change.change import make_step_context
 from onebaton.workloads.findings import list_refusals, list_warnings
 from onebaton.workloads.sandbox.settings import DECISIVE
 

@@ -8,7 +8,7 @@ from onebaton.model.world import World
 from onebaton.renewal.certificates import list_serials
 from onebaton.renewal.step import Renew, choose_files, insert_secrets, list_referring
 from onebaton.rollout.plan import Plan, Transition
-from onebaton.usecases.overlay import read_own_image
+from onebaton.workflows.target.overlay import read_own_image
 
 
 def plan_renewal(context: Context, world: World) -> Plan:

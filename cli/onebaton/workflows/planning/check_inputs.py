@@ -18,7 +18,7 @@ from onebaton.node.oned_conf import hook_of
 from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.step import desired_nodes, leader_of
-from onebaton.usecases.observation import survey_cloud, survey_zones
+from onebaton.workflows.observation import survey_cloud, survey_zones
 
 
 def collect_inputs(

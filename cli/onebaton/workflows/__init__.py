@@ -1,0 +1,1 @@
+"""The parts of the recipes in ``usecases``. Unlike a feature's package, they take a Context."""
