@@ -223,7 +223,7 @@ class Context(contextlib.ExitStack):
     def open_api(
         self, timeout_s: float, *, connect_timeout_s: float = 2.0, scale: bool = True
     ) -> OneZone:
-        """``scale`` multiplies the deadlines by the configured factor; not for a measurement."""
+        """Open the API. ``scale`` applies the configured factor to its deadlines."""
         return OneZone(
             self.session(),
             zone_id=self.config.zone.id,

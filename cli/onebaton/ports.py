@@ -618,7 +618,7 @@ class StandBy(Protocol):
         """
 
     def pause_election(self, host: SshTarget, *, server: Server) -> None:
-        """For some seconds, make all readers of its server list wait for :meth:`release`."""
+        """For some seconds, make all readers of its server list wait for :meth:`promote`."""
 
     def unfence(self, host: SshTarget, *, server: Server) -> None:
         """Remove the fence, and restore the hooks, while the last batch is applied.

@@ -109,7 +109,7 @@ def of_day(at: float | None, ms: bool = False) -> str:
 
 
 def seconds(lasts_s: float | None) -> str:
-    """``4.1 s``; from 100 seconds on ``2 min 05 s``; a dash for ``None``."""
+    """Format ``4.1 s``; from 100 seconds on ``2 min 05 s``; a dash for ``None``."""
     if lasts_s is None:
         return "-"
     if lasts_s < 100:

@@ -72,7 +72,10 @@ def adopt_zone(
     force: bool,
     login_file: Path | None,
 ) -> Adopted:
-    """Nothing lasting is changed in the zone or on its machines."""
+    """Write the ``cluster.yaml`` of an existing zone.
+
+    Nothing lasting is changed in the zone or on its machines.
+    """
     base = out.absolute().parent
     directory = out.with_name(InventoryConfig().directory)
     source = SecretSource(file=access.password_file)

@@ -272,7 +272,7 @@ def _require_release(wanted: str, url: str, why: str, remedy: str = "") -> None:
 
 
 def _log_in(found: Repository, login: Login | None) -> RepositoryConfig:
-    """Only a repository that needs the login gets it: the old servers' source may be a guess."""
+    """Add the login if the repository needs it. The old servers' source may be a guess."""
     repository = RepositoryConfig.model_construct(
         url=found.url, suite=found.suite, components=found.components
     )

@@ -75,7 +75,7 @@ class Scan:
 
     @cached_property
     def vendor_packages(self) -> frozenset[str]:
-        """Those of OpenNebula itself, by their origin."""
+        """The packages whose origin is OpenNebula itself."""
         return frozenset(self.names("vendor"))
 
     def is_add_on_file(self, path: str) -> bool:

@@ -41,7 +41,7 @@ def find_danger(*names: str) -> str:
 
 
 def is_harmless(unit: str) -> bool:
-    """For a unit of a package: an operator's own can have any name."""
+    """Judge a package's unit by its name. An operator's own unit can have any name."""
     return _match_harmless()(unit)
 
 
@@ -52,7 +52,7 @@ def _match_harmless() -> Callable[[str], bool]:
 
 
 def match_snap(unit: str) -> tuple[str, str] | None:
-    """For a unit that snapd wrote: a pattern that outlasts a refresh, and the doubt about it."""
+    """Return a pattern for snapd's unit that outlasts a refresh, and the doubt about it."""
     if (found := _SNAP_UNIT.fullmatch(unit)) is None:
         return None
     if found[1]:

@@ -95,7 +95,7 @@ class Software:
         )
 
     def _list_unknown(self, name: str) -> list[str]:
-        """Those units that installing a package would bring."""
+        """List the unknown units that installing a package would bring."""
         return sorted(u for needed in self._closure([name]) for u in self._unknown.get(needed, ()))
 
     @cached_property
@@ -127,7 +127,7 @@ class Software:
 
     @cached_property
     def _ports(self) -> list[tuple[str, ...]]:
-        """On onebaton's nodes, the ports of the image's own units are left out."""
+        """List the ports, without those of the image's own units on onebaton's nodes."""
         return [
             (port, address, unit)
             for port, address, unit in self.scan.rows("port")
@@ -221,7 +221,7 @@ class Software:
         return {**found, **self._chosen}
 
     def items(self, files: Mapping[str, Item]) -> Iterator[Item]:
-        """``files`` are the machine's items that are paths."""
+        """Yield the machine's items. ``files`` are those that are paths."""
         yield from self._chosen.values()
         found = ((unit, self._unit(unit)) for unit in self._units)
         units = {unit: self._with_files(unit, item, files) for unit, item in found if item}
@@ -297,7 +297,7 @@ class Software:
 
 
 def _propose_own_unit(unit: str, item: Item) -> Item:
-    """For a unit that no package's decision covers."""
+    """Propose the fate of a unit that no package's decision covers."""
     if snap := services.match_snap(unit):
         return replace(item, fate="dropped", group=f"unit:{snap[0]}", doubt=snap[1])
     if danger := services.find_danger(unit):

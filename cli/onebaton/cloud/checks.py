@@ -130,7 +130,7 @@ Results = Mapping[Key, Result]
 
 
 def make_failure(item: str, node: str, evidence: str, parts: Iterable[str] = ("",)) -> Finding:
-    """Its id is the item. Its subjects are the node, then the failing parts, e.g. missing files."""
+    """Make an item's finding. Its subjects are the node, then the failing parts."""
     kind, _, name = ("", "", item) if item.startswith("/") else item.partition(":")
     what, remedy = _MESSAGES[kind]
     remedy = _FOR_OWN_UNIT if item.startswith("unit:opennebula") else _REMEDIES.get(item, remedy)

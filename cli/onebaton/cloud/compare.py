@@ -128,7 +128,7 @@ class SshCloud(Cloud):
     def _check_raft_ports(
         self, ctx: StepContext, world: World, nodes: Sequence[SshTarget], seen: Seen
     ) -> list[Finding]:
-        """Of the nodes that are not servers yet."""
+        """Check the Raft ports of the nodes that are not servers yet."""
         outside = [node for node in nodes if node.name in world.node_facts]
         facts = [world.node_facts[node.name] for node in outside]
         uses_grpc = any(supports_grpc(one.package_version or "0") for one in facts)
@@ -355,7 +355,7 @@ class SshCloud(Cloud):
         return ((port, unit) for port, address, unit in services.ports if address in places)
 
     def _answering(self, ports: Sequence[int]) -> list[int]:
-        """Those ports of the virtual IP that accept a connection from this machine."""
+        """List the ports of the virtual IP that accept a connection from this machine."""
         config = self.probe.config
         places = [(config.zone.vips[0].address, port) for port in ports]
         try_port = partial(knock, timeout_s=CONNECT_S * config.deadline_factor)
@@ -454,7 +454,7 @@ def _reverse_login_hosts(seen: Seen, leader: SshTarget) -> list[str]:
 
 
 def _narrow(targets: Targets, names: Collection[str], back: Sequence[str]) -> Targets:
-    """Only the machines with these names, and those that logged in back."""
+    """Keep the machines with these names, and those that logged in back."""
     return replace(
         targets,
         hypervisors={n: c for n, c in targets.hypervisors.items() if n in names or n in back},

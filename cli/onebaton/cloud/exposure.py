@@ -31,7 +31,10 @@ class Reach:
     def list_exposed(
         self, old: str, listening: Collection[int], new: SshTarget
     ) -> Iterator[Finding]:
-        """``listening`` has the old machine's ports. The new one's may still be closed."""
+        """Report the ports that the new node would expose.
+
+        ``listening`` has the old machine's ports. The new one's may still be closed.
+        """
         witnesses: dict[int, list[str]] = {}
         for witness, port, before, now in self._pair(old, new.address):
             is_rejected = before == REFUSED and port in listening
@@ -42,7 +45,7 @@ class Reach:
             yield make_failure(f"exposed:{port}", new.name, evidence)
 
     def list_blocked(self, old: str, new: SshTarget, services: Services) -> Iterator[str]:
-        """``services`` are the new machine's.
+        """Describe the ports of the new machine's ``services`` that would be blocked.
 
         The ports of its oned were compared before that started. A stand-by is suspended now, and
         drops connections like a filter once its listen queue is full.

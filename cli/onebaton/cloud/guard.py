@@ -115,7 +115,7 @@ class CloudGuard:
     _compared: dict[SshTarget, float] = field(default_factory=dict)
 
     def compare_new_nodes(self, desired: DesiredState, staged: StagedPlan) -> bool:
-        """Those that this run has not compared yet; returns whether there were any."""
+        """Compare the nodes that this run has not compared yet; return whether there were any."""
         if nodes := self._list_new(desired, staged, since=-math.inf):
             self._require_like_leader(desired, staged.world, nodes)
         return bool(nodes)
@@ -245,7 +245,7 @@ class CloudGuard:
             self.note.save(replace(baseline, is_verified=True))
 
     def warn_of_differences(self, world: World) -> None:
-        """After a repair: give the hypervisors the host keys of all nodes, and compare these."""
+        """Give the hypervisors all host keys after a repair, and compare the nodes."""
         leader = world.leader
         if leader is None:
             return

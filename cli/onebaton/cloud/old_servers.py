@@ -135,7 +135,10 @@ class OldServers:
         return self.checked[key]
 
     def _judge(self, failure: Finding, added: Collection[str], *, has_led: bool) -> Finding:
-        """It blocks unless it may have failed before the cut. Only the leader's past is known."""
+        """Decide whether a failure blocks the rollback.
+
+        It blocks unless it may have failed before the cut. Only the leader's past is known.
+        """
         kind, parts = failure.id.partition(":")[0], failure.subjects[1:]
         if kind in ("hypervisor", "bridge") and _NO_KEY.search(failure.evidence):
             remedy = "The rollback copies oneadmin's keys: run `onebaton verify` afterwards."

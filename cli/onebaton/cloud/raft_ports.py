@@ -26,7 +26,10 @@ class RaftPorts:
     ports: Sequence[int]
 
     def check(self, *, has_started: bool) -> list[Finding]:
-        """Once an ``oned`` has started on a node, its own firewall keeps the other nodes out."""
+        """Check that the nodes reach each other's Raft ports.
+
+        Once an ``oned`` has started on a node, its own firewall keeps the other nodes out.
+        """
         if len(self.nodes) < 2:
             return []
         if not has_started:

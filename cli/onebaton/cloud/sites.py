@@ -66,7 +66,10 @@ def port_of(url: str) -> int:
 def compare_sites(
     node: str, before: Mapping[str, Answer], now: Sites, *, is_serving: bool
 ) -> Iterator[Finding]:
-    """Until OpenNebula serves on a node, a proxy in front of it cannot have its final answer."""
+    """Report the sites that answer differently on a node.
+
+    Until OpenNebula serves on a node, a proxy in front of it cannot have its final answer.
+    """
     for url, new in now.answers.items():
         old = before[url]
         is_excused = not is_serving and now.has_proxy and new.status in _NO_UPSTREAM

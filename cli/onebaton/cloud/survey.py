@@ -65,7 +65,10 @@ def survey_cloud(probe: Probe, api: OneZone, leader: Member, *, log_in: Logins) 
 
 
 def _read_memory(host: ElementTree.Element) -> HostMemory:
-    """``MAX_MEM`` is the total less ``RESERVED_MEM`` of the host, or else of its cluster."""
+    """Read a host's memory.
+
+    ``MAX_MEM`` is the total less ``RESERVED_MEM`` of the host, or else of its cluster.
+    """
     total, usable = (
         int(host.findtext(f"HOST_SHARE/{key}") or 0) for key in ("TOTAL_MEM", "MAX_MEM")
     )

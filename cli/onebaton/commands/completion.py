@@ -68,7 +68,7 @@ def complete(shell: str, words: Sequence[str], commands: Mapping[str, tuple[str,
 
 
 def _split(word: str) -> list[str]:
-    """``--option=value`` as two words."""
+    """Split ``--option=value`` into two words."""
     return word.split("=", 1) if word.startswith("--") else [word]
 
 

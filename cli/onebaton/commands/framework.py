@@ -254,7 +254,7 @@ def plan_viewer(call: Call) -> "Callable[[Shown], None] | None":
 
 
 def _show_plan(view: "Shown") -> None:
-    """On standard error, like the prompt: standard output is for the result alone."""
+    """Show the plan on standard error: standard output is for the result alone."""
     with contextlib.redirect_stdout(sys.stderr):
         console.show(view)
         sys.stdout.write("\n")

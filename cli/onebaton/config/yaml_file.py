@@ -388,7 +388,7 @@ def _parent(data: dict[str, object], location: Location) -> dict[str, object] | 
 
 
 def dotted(location: Location) -> str:
-    """``network.generations.a[1]``."""
+    """Format a location like ``network.generations.a[1]``."""
     text = ""
     for part in location:
         text += f"[{part}]" if isinstance(part, int) else f".{part}" if text else part

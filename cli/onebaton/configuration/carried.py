@@ -100,7 +100,7 @@ def identify(archive: bytes) -> str:
 def write_carried(
     ssh: Ssh, target: SshTarget, archive: bytes, fates: InventoryConfig, origins: Iterable[str] = ()
 ) -> None:
-    """``origins`` are the names of the machines that the archive was read from."""
+    """Unpack the carried files that were read from the machines named in ``origins``."""
     units = fates.baked_names("unit")
     with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
         directories = [f"/{member.name}" for member in tar if member.isdir()]

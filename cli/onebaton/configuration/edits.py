@@ -129,7 +129,7 @@ class NodeEdits(NodeAdapter):
         added: Collection[str],
         accepted: Collection[str],
     ) -> tuple[Files, Files]:
-        """Its edits that the leader lacks, and the files that are saved without a warning."""
+        """Return the edits that the leader lacks, and the files to save without a warning."""
         wanted = [path[1:] for path in added if not is_accepted(path, accepted)]
         try:
             archive = self.read_changes(node)

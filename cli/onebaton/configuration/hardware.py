@@ -43,7 +43,7 @@ NEW_DEFAULTS = (
 
 
 def list_new_defaults(edited: Edited, target: str) -> list[NewDefault]:
-    """Those that an upgrade of this server would bring, unless its operator has set them."""
+    """List the defaults that an upgrade would bring, unless the operator has set them."""
     own, running = read_values(_SYNTAX, edited.present.get(FILE)), version_key(edited.version)
     return [
         default

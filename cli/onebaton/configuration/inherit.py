@@ -39,7 +39,7 @@ class NodeSources:
     """What the repository says of nodes. This one says nothing: they only inherit."""
 
     def find_overlay(self, _host: SshTarget, /) -> Overlay | None:
-        """``None`` if the node is to have that of its source."""
+        """Return the node's overlay; ``None`` if it is to have that of its source."""
         return None
 
     def list_wanted(self) -> Overlay:

@@ -22,7 +22,7 @@ class Update:
 
     @property
     def paths(self) -> frozenset[str]:
-        """As the operator knows them."""
+        """The files' paths as the operator knows them."""
         names = {*self.files, *self.removed} - {RECORD}
         return frozenset(f"/{_ORIGINALS.get(name, name)}" for name in names)
 

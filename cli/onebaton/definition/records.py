@@ -89,7 +89,10 @@ class Definitions(NodeSources):
         return Definition(record.settings, overlay) if record and overlay is not None else None
 
     def announce(self, specs: Iterable[NodeSpec], nodes: Sequence[Node]) -> None:
-        """Before these are created. A node gets the overlay that others of its revision have."""
+        """Record the definitions of nodes before they are created.
+
+        Before these are created. A node gets the overlay that others of its revision have.
+        """
         records = self._match(nodes)
         instances = {node.spec.name: node.instance for node in nodes}
         coming = []

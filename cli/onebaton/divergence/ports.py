@@ -36,7 +36,7 @@ class Snapshot(Log, Protocol):
     def read_digests(self, table: str, buckets: Sequence[int]) -> dict[Row, str]: ...
 
     def read_rows(self, rows: Sequence[Row]) -> dict[Row, Values]:
-        """Those of the rows that exist."""
+        """Read those of the rows that exist."""
 
 
 class Databases(Protocol):

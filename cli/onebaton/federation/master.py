@@ -63,7 +63,7 @@ class Master(Federated):
         self.reporter.note(f"{len(later)} shared changes were taken from zone {furthest.name}")
 
     def _read_slaves(self, host: SshTarget) -> dict[Peer, int]:
-        """Each slave's last record. The master may be down, so a database lists them."""
+        """Read each slave's last record. The master may be down, so a database lists them."""
         indexes = {}
 
         def read() -> Iterator[Finding]:

@@ -52,7 +52,7 @@ class Role:
         """Refuse unless a change on the master reaches the zones that depend on this one."""
 
     def require_all_applied(self, leader: SshTarget) -> None:
-        """In a cut: fail if another zone may have a record that the stopped leader has not."""
+        """Fail the cut if another zone may have a record that the stopped leader has not."""
 
     def announce(self) -> None:
         """Resume replication under a new leader, and tell the other zones its server list.

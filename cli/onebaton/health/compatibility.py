@@ -23,7 +23,7 @@ class Systems:
     unconfirmed: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
     def supports(self, distribution: str, version: str) -> bool | None:
-        """``None`` if that is unknown."""
+        """Whether the release supports this system; ``None`` if that is unknown."""
 
         def is_in(versions: Mapping[str, Sequence[str]]) -> bool:
             return any(f"{version}.".startswith(f"{v}.") for v in versions.get(distribution, ()))
@@ -34,7 +34,7 @@ class Systems:
 
 
 def find_systems(release: str) -> Systems | None:
-    """``None`` if the table lacks the release's series."""
+    """Look up a release's systems; ``None`` if the table lacks its series."""
     wanted = numbers_of(release)
     entries = {numbers_of(first): entry for first, entry in _TABLE["systems"].items()}
     first = max((n for n in entries if n[:2] == wanted[:2] and n <= wanted), default=None)

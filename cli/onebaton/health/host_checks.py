@@ -147,7 +147,7 @@ def reserved_memory(case: DoctorInputs) -> Iterator[Finding]:
 
 
 def _is_same_machine(hypervisor: HostMemory, host: str, placement: Placement) -> bool:
-    """By name or address; a short host name equals a qualified one."""
+    """Compare by name or address. A short host name equals a qualified one."""
     ours = {host, placement.hostnames.get(host, host)} - {"localhost"}
     theirs = {hypervisor.name, hypervisor.hostname}
     return any(

@@ -18,7 +18,7 @@ _IN_CLUSTER = re.compile(r'"CLUSTERS/ID"\s*@>\s*(\d+)')
 
 
 def choose_datastore(vm: Element, datastores: Iterable[Element], cluster: int) -> int:
-    """Of those that the scheduler would allow: one with its disks' driver, then the emptiest."""
+    """Choose an allowed datastore: one with the disks' driver, then the emptiest."""
     drivers = {disk.findtext("TM_MAD") for disk in vm.iterfind("TEMPLATE/DISK")}
     expressions = [*filter(None, (vm.findtext(path, "").strip() for path in _REQUIREMENTS))]
     suitable = [

@@ -143,7 +143,7 @@ class SshHostMachines(HostMachines):
         self._run(machine, script, "protecting the drivers")
 
     def _locate_drivers(self, leader: Member) -> tuple[str, str]:
-        """Their release, and their directory on the hosts."""
+        """Return the drivers' release, and their directory on the hosts."""
         script, what = shell.script("hypervisors/locate_drivers.sh"), "reading the drivers' release"
         done = self.probe.ssh.run(leader.host, script, timeout_s=QUERY_S, what=what)
         release, _, directory = done.stdout.rstrip("\n").rpartition("\n")[2].partition("\t")

@@ -87,7 +87,7 @@ class OneHostPool(HostPool):
 
 
 def parse_host(host: Element, inherited: Mapping[str, str]) -> Host:
-    """``inherited`` has the attributes of its cluster."""
+    """Parse a host. ``inherited`` has the attributes of its cluster."""
 
     def number(path: str) -> int:
         return int(host.findtext(path) or 0)
@@ -128,7 +128,7 @@ def _attributes_in(element: Element, *paths: str) -> dict[str, str]:
 
 
 def parse_vm(vm: Element, release: str = "") -> Vm:
-    """``release`` is that of the drivers which would migrate it."""
+    """Parse a VM. ``release`` is that of the drivers which would migrate it."""
     state, lcm_state = int(vm.findtext("STATE", "")), int(vm.findtext("LCM_STATE", ""))
     name = lcm_state_name(lcm_state) if state == _ACTIVE else vm_state_name(state)
     history = sorted(vm.iterfind("HISTORY_RECORDS/*"), key=lambda r: int(r.findtext("SEQ") or 0))

@@ -134,7 +134,10 @@ def front_ends_among(world: World, domains: Collection[str]) -> tuple[str, ...]:
 def check_reboot(
     world: World, work: Work, domains: Collection[str], *, returning: Collection[str] = ()
 ) -> Iterator[Finding]:
-    """``returning`` names the front-ends that will be unparked before this reboot."""
+    """Check that a host may be rebooted.
+
+    ``returning`` names the front-ends that will be unparked before this reboot.
+    """
     name, members = work.host.name, members_among(world, domains)
     front_ends = front_ends_among(world, domains)
     if wild := [one for one in domains if vm_id_of(one) is None and one not in front_ends]:

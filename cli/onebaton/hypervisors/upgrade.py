@@ -229,7 +229,7 @@ class FleetUpgrade:
         return len(self._progress.taken - self._progress.failed)
 
     def find_failure(self) -> StepFailedError | None:
-        """After the last wave: the error for the hosts that are still out of service."""
+        """Return the error for the hosts that are still out of service after the last wave."""
         unfinished = self._unfinished()
         return self._explain(unfinished) if unfinished else None
 

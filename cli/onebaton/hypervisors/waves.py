@@ -179,7 +179,7 @@ def plan_waves(
 
 
 def _split(works: Iterable[Work], size: int, fleet: Fleet) -> Iterator[tuple[Work, ...]]:
-    """In order, but a datastore's last usable bridge waits for a later wave than its others."""
+    """Form waves in order. A datastore's last usable bridge waits for a later wave."""
     left, usable = deque(works), _count_bridges(fleet.hosts.values())
     while left:
         batch, postponed, disabled = list[Work](), list[Work](), Counter[str]()
@@ -196,7 +196,7 @@ def _split(works: Iterable[Work], size: int, fleet: Fleet) -> Iterator[tuple[Wor
 
 
 def _count_bridges(hosts: Iterable[Host]) -> Counter[str]:
-    """By datastore, those that OpenNebula's drivers would use."""
+    """Count the bridges that OpenNebula's drivers would use, by datastore."""
     return Counter(
         store for host in hosts if host.state in ("on", "init") for store in host.bridged
     )

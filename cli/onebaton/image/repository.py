@@ -236,7 +236,7 @@ def _versions_of(name: str, packages: Iterable[Package]) -> str:
 
 
 def read_file(repository: RepositoryConfig, path: str) -> bytes | None:
-    """``None`` if it is missing."""
+    """Download a file of the repository; ``None`` if it is missing."""
     return (_read if is_local(repository) else _download)(repository, path)
 
 

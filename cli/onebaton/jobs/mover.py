@@ -28,7 +28,7 @@ class JobMover:
     _failures: dict[SshTarget, OnebatonError] = field(default_factory=dict)
 
     def follow_leader(self, world: World, rollout: RolloutRecord | None) -> None:
-        """It raises no error, because the zone's next step may be urgent."""
+        """Move the jobs to the leader. This raises no error: the next step may be urgent."""
         self._adopted |= {m.host.address: m.host for m in world.members if m.node is None}
         if (leader := world.leader) is None or world.cutting:
             return
@@ -50,7 +50,7 @@ class JobMover:
             )
 
     def _list_adopted(self, world: World, rollout: RolloutRecord | None) -> Iterator[SshTarget]:
-        """Also those that have left the zone."""
+        """List the adopted machines, including those that have left the zone."""
         nodes = {node.spec.address for node in world.nodes}
         former = [
             *(rollout.stranger_hosts if rollout else ()),

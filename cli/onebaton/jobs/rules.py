@@ -41,7 +41,7 @@ def list_runners(world: World, leader: Member, coming_build: str | None) -> list
 
 
 def describe_jobs(jobs: Mapping[SshTarget, Sequence[Job]], fates: InventoryConfig) -> Iterator[str]:
-    """For the plan. It has no commands, because they may contain passwords."""
+    """Describe the jobs for the plan, without their commands, which may have passwords."""
     pairs = [(job, host) for host, own in jobs.items() for job in own]
     moving = grouped((job.name, host.name) for job, host in pairs if is_taken_over(job, fates))
     for name, hosts in moving.items():

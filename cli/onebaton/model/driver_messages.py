@@ -15,5 +15,5 @@ _KNOWN = """
 
 
 def name_unknown(messages: Iterable[str]) -> str:
-    """Those of ``image/driver_messages.sh`` that onebaton does not know; empty if it knows all."""
+    """Name the messages of ``image/driver_messages.sh`` that onebaton does not know."""
     return ", ".join(sorted({*messages} - {*_KNOWN.split()}))

@@ -51,7 +51,7 @@ class HostSoftware:
 
     @property
     def release(self) -> str:
-        """That of its oldest package; empty without any."""
+        """The release of the oldest package; empty without any."""
         return min((release for _, release in self.packages), key=version_key, default="")
 
     @property

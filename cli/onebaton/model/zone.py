@@ -185,11 +185,11 @@ class Quorum:
         return self.healthy - self.needed
 
     def adding(self) -> Quorum:
-        """With one more voter, assumed dead until it is seen healthy."""
+        """The quorum with one more voter, which counts as dead until it is seen healthy."""
         return replace(self, voters=self.voters + 1)
 
     def stopping(self) -> Quorum:
-        """With one healthy voter stopped, and still listed."""
+        """The quorum with one healthy voter stopped, and still listed."""
         return replace(self, healthy=self.healthy - 1)
 
     def __str__(self) -> str:

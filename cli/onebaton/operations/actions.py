@@ -137,7 +137,7 @@ def end_migration(vm: VmOperation, source: Place) -> Program:
 
 
 def thaw(vm: VmOperation) -> Program:
-    """It fails if the guest is not frozen, or has no agent."""
+    """Thaw the guest. That fails if the guest is not frozen, or has no agent."""
     return Program(
         vm.place.host, ("timeout", "20", *LIBVIRT, "domfsthaw", vm.domain), may_fail=True
     )

@@ -17,7 +17,7 @@ _LOCKED = {"LOCKED": 4, "LOCKED_USED": 9, "LOCKED_USED_PERS": 10}
 
 
 def decide(image: ImageOperation, found: Mapping[Place, Inspection], now: float) -> Verdict | Wait:
-    """For a new image, which nothing has used yet."""
+    """Decide the result for a new image, which nothing has used yet."""
     ((place, seen),) = found.items()
     volume = image.volume
     if image.source is not None:

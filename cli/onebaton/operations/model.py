@@ -142,7 +142,7 @@ class VmOperation(Operation):
 
     @property
     def moves_to_front_end(self) -> bool:
-        """Its driver may move a disk there, and delete it on the host."""
+        """Whether its driver may move a disk to the front-end, and delete it on the host."""
         is_saved = any(disk.is_copied_back for disk in self.disks)
         is_releasing = self.state in ("EPILOG", "HOTPLUG", "HOTPLUG_EPILOG_POWEROFF")
         return self.state in _TO_FRONT_END or (is_saved and is_releasing)

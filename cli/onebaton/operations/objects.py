@@ -51,7 +51,7 @@ def _history(vm: Element) -> list[Element]:
 
 
 def parse_vm(vm: Element, base_paths: Mapping[int, str]) -> VmOperation:
-    """``base_paths`` has the directory of each datastore."""
+    """Parse a VM's operation. ``base_paths`` has the directory of each datastore."""
     state, vm_id = number(vm, "STATE"), number(vm, "ID")
     name = lcm_state_name(number(vm, "LCM_STATE")) if state == _ACTIVE else vm_state_name(state)
     *_, previous, last = [Element("HISTORY"), Element("HISTORY"), *_history(vm)]
@@ -157,7 +157,7 @@ def as_for_driver(vm: Element) -> bytes:
 def parse_image(
     image: Element, datastore: Element, source: Element | None
 ) -> ImageOperation | None:
-    """``None`` for an image at rest; ``source`` is the image that it is cloned from."""
+    """Parse an image's operation, if it has one. ``source`` is the original of a clone."""
     state, image_id = image_state(number(image, "STATE")), number(image, "ID")
     if state is None:
         return None

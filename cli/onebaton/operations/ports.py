@@ -15,7 +15,7 @@ class Operations(Protocol):
         """The VMs and images in a transient state, quickly, and without their origin."""
 
     def survey(self, leader: Member) -> Sequence[Operation]:
-        """Also services, backup jobs and half-started VMs, each with its origin."""
+        """List all operations with their origins, including services and backup jobs."""
 
     def read_vm(self, leader: Member, vm: int) -> VmOperation:
         """A VM in any state."""

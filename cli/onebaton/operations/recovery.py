@@ -122,7 +122,7 @@ class Recovery:
             ctx.clock.sleep(POLL_S if waits else POLL_S / 10)
 
     def _without_kept(self, found: Sequence[Operation]) -> list[Operation]:
-        """Nothing is done to an operation for which a former leader's driver may yet answer."""
+        """Leave out the operations for which a former leader's driver may yet answer."""
         free = former = [op for op in found if op.origin is not Origin.CURRENT]
         for kept in self._driver_results.list_kept():
             own = [op for op in former if kept.may_have(op)]

@@ -25,7 +25,10 @@ _REPAIR = 'see "Damage from an interrupted operation" in docs/troubleshooting.md
 
 
 def advise(vm: VmOperation, found: Mapping[Place, Inspection]) -> str:
-    """``found`` has the VM's ``places``, on which no driver works any more."""
+    """Return the remedy for a VM's interrupted operation.
+
+    ``found`` has the VM's ``places``, on which no driver works any more.
+    """
     if vm.state == "CLONING":
         return f"run `onevm terminate {vm.id}`, and create the VM again once its images are ready"
     if not found:
@@ -66,7 +69,7 @@ def _run(*commands: str) -> str:
 
 
 def _advise_repair(vm: VmOperation, here: Inspection) -> str:
-    """Empty if each disk's link leads to the file with its latest data."""
+    """Return the repair of the disks' links; empty if each leads to its latest data."""
     for disk in vm.disks:
         name = f"disk.{disk.id}"
         if disk.volume or name not in here.paths:
@@ -220,7 +223,10 @@ def _advise_disk_plug(vm: VmOperation, here: Inspection) -> str:
 
 
 def _advise_change(vm: VmOperation, here: Inspection) -> str:
-    """Of a disk, a snapshot or the capacity. Either result changes only the database."""
+    """Return the remedy for a change of a disk, a snapshot or the capacity.
+
+    Either result changes only the database.
+    """
     if repair := _advise_repair(vm, here):
         return repair
     success, failure = _recover(vm, "success"), _recover(vm, "failure")

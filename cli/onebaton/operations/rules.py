@@ -27,7 +27,7 @@ def list_places(operation: Operation) -> tuple[Place, ...]:
 def decide(
     operation: Operation, found: Mapping[Place, Inspection], *, waited_s: float, now: float
 ) -> Verdict | Wait:
-    """Only the answer for a proven operation has actions."""
+    """Decide how an operation ends. Only a proven operation gets actions."""
     if busy := [place for place, seen in found.items() if seen.is_busy]:
         reason = f"the former leader's driver still works on {busy[0].host or 'the leader'}"
         if isinstance(operation, VmOperation) and is_proven(operation):

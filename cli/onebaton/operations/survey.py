@@ -39,14 +39,14 @@ Rows = Mapping[str, Sequence[Sequence[str]]]
 
 
 def term_of(leader: Member) -> int | None:
-    """``None`` for a server without Raft."""
+    """Return the leader's term; ``None`` for a server without Raft."""
     return None if leader.server.is_solo or leader.raft is None else leader.raft.term
 
 
 def read_history(
     ssh: Ssh, database: str, leader: Member, subjects: Sequence[tuple[str, int]]
 ) -> History:
-    """``subjects`` are the kinds and ids of objects."""
+    """Read the history of ``subjects``, which are the kinds and ids of objects."""
     term, statements = term_of(leader), ""
     if term is not None:
         statements = mariadb.sql(
@@ -203,7 +203,7 @@ class Survey:
 def _date_service(
     service: ServiceOperation, unlisted: Sequence[Element], history: History
 ) -> Operation | None:
-    """``None`` if OneFlow needs no help with the service."""
+    """Return a service's operation; ``None`` if OneFlow needs no help with it."""
     by_origin = grouped(
         (history.creator_of(number(vm, "ID"), number(vm, "STIME")), vm) for vm in unlisted
     )

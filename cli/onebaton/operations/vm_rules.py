@@ -49,7 +49,7 @@ class Case:
         return actions.show_error("vm", self.vm.id, request, self.now)
 
     def delete_disks(self, *disks: Disk) -> tuple[Program, ...]:
-        """Those that exist and belong to this VM alone."""
+        """Delete the disks that exist and belong to this VM alone."""
         own = (disk for disk in disks if not disk.is_persistent and self.here.has(disk))
         return tuple(actions.delete_disk(self.vm, disk) for disk in own)
 

@@ -33,7 +33,10 @@ def make_platform(
     ssh: Callable[[], Ssh],
     connections: ExitStack,
 ) -> Platform:
-    """``ssh`` reaches the nodes; the platform's own connections end with ``connections``."""
+    """Build the adapter of the configured platform.
+
+    ``ssh`` reaches the nodes; the platform's own connections end with ``connections``.
+    """
     settings, clone = config.platform, config.clone
     fence = clone if clone is not None and clone.fence == "platform" else None
     if isinstance(settings, PodmanConfig):

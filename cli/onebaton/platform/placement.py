@@ -69,7 +69,7 @@ def further_address(
 
 
 def check_vip_interfaces(needed: Sequence[str], further: int) -> Iterator[Finding]:
-    """``further`` is the number of interfaces besides eth0."""
+    """Check the virtual IPs' interfaces. A node has eth0, and ``further`` others."""
     names = [f"eth{number}" for number in range(1 + further)]
     for missing in sorted({*needed} - {*names}):
         yield Requirement.NETWORK.unmet(

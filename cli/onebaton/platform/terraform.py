@@ -120,7 +120,7 @@ class StoredState:
 
     @property
     def outputs(self) -> Mapping[str, Any]:
-        """After a failed apply, those of the previous one."""
+        """Read the outputs. After a failed apply, they are those of the previous one."""
         stored = json.loads(self.text or "{}").get("outputs") or {}
         return {name: output["value"] for name, output in stored.items()}
 
@@ -231,7 +231,7 @@ class Terraform:
             (self.directory / BACKEND).write_text(settings, "utf-8")
 
     def read_state(self) -> StoredState:
-        """``terraform show`` would start the provider, which takes seconds on AWS."""
+        """Read the state itself: ``terraform show`` would start the provider, which is slow."""
         return StoredState(self._stored())
 
     def _stored(self) -> str:

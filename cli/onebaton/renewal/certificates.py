@@ -50,7 +50,7 @@ def describe_invalid(before: Files, after: Files, now: float) -> Iterator[str]:
 
 
 def list_serials(own: Files, renewed: Files) -> set[int]:
-    """Of the certificates that these files replace."""
+    """List the serial numbers of the certificates that these files replace."""
     after = {**own, **renewed}
     pairs = ((_certificate_at(own, name), _certificate_at(after, name)) for name in renewed)
     return {

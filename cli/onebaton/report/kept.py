@@ -87,7 +87,7 @@ def list_results(view: ReportView) -> list[str]:
 
 
 def _name_longest_pause(view: ReportView) -> list[str]:
-    """Of all services at the virtual IP; nothing if the API is the only one."""
+    """Name the longest pause of all services, unless the API is the only one."""
     if not view.services:
         return []
     pauses = [(gap.longest_s, gap.target) for gap in view.services]

@@ -34,7 +34,7 @@ _WORST_FIRST = (Verdict.BLOCKER, Verdict.UNKNOWN, Verdict.WARNING)
 def plan_comment(
     artefact: Artefact, *, command: str, rollback: str, rehearsal: RehearsalView | None = None
 ) -> str:
-    """``rollback`` says in Markdown whether one will be possible."""
+    """Write a plan's comment. ``rollback`` says in Markdown whether one will be possible."""
     findings = sorted(
         artefact.findings, key=lambda f: (_WORST_FIRST.index(f.verdict), f.check, f.what)
     )

@@ -88,7 +88,7 @@ class Plan:
         return any(step.is_urgent for step in self.steps)
 
     def with_first_step_left(self) -> "Plan":
-        """As if another step had come before this plan, so that all of it is left."""
+        """Return the plan as if another step had come before it, so that all of it is left."""
         return Plan((self.transitions[0], *self.transitions))
 
     def rest_of(self, previous: "Plan") -> bool:

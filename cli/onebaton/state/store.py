@@ -114,7 +114,7 @@ class DirectoryStore:
 
 
 def _sync_directory(directory: Path) -> None:
-    """Without this, a crash may lose a rename in the directory."""
+    """Write a directory to the disk, so that a crash cannot lose a rename in it."""
     handle = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
     try:
         os.fsync(handle)

@@ -223,7 +223,7 @@ def read_owners(files: LockFiles, hosts: Sequence[SshTarget]) -> list[Owner]:
 def _read_all(
     files: LockFiles, hosts: Sequence[SshTarget]
 ) -> tuple[dict[SshTarget, str], dict[SshTarget, OnebatonError]]:
-    """Each machine's file, or its error; of several names for an address, only the last."""
+    """Read each machine's file or its error. Of several names for an address, the last counts."""
     distinct = {host.address: host for host in hosts}
     answers = on_each([*distinct.values()], files.read)
     found = {host: answer for host, answer in answers.items() if isinstance(answer, str)}

@@ -90,7 +90,7 @@ class Machine:
 
 
 def _kill_oned() -> None:
-    """First ``oned`` itself, which must not see its drivers end."""
+    """Kill ``oned`` before its drivers, because it must not see them end."""
     if pid := read_units().pid:
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, signal.SIGKILL)

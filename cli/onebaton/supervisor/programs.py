@@ -20,5 +20,5 @@ def run(*argv: str, stdin: str = "", check: bool = True) -> str:
 
 
 def start(*argv: str) -> Child:
-    """Its errors go to the journal."""
+    """Start the program. Its errors go to the journal."""
     return subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, env=_ENV)

@@ -76,7 +76,10 @@ def decide(seen: Observation) -> list[Action]:
 
 
 def _stop_harm(seen: Observation) -> Iterator[Action]:
-    """Only in a zone that can go on without this server. systemd starts it again."""
+    """Stop a harmful ``oned``, if the zone can go on without this server.
+
+    systemd starts it again.
+    """
     if not seen.can_be_outvoted:
         return
     cut_off_s = CUT_OFF * seen.election_s

@@ -37,7 +37,10 @@ class Settings:
 
     @classmethod
     def read(cls) -> Self | None:
-        """``None`` until the node is configured. A later onebaton may write further keys."""
+        """Read the node's settings.
+
+        ``None`` until the node is configured. A later onebaton may write further keys.
+        """
         try:
             written = json.loads(SETTINGS.read_text())
         except FileNotFoundError:

@@ -109,7 +109,7 @@ class DatabaseWatcher(Watcher):
         return True
 
     def _locate_others(self, endpoints: dict[int, str]) -> frozenset[tuple[str, int]]:
-        """Empty unless the list has this server, and all others can be called."""
+        """Locate the other servers; none unless this one is listed, and all can be called."""
         own = self._settings.server_id
         urls = [urlsplit(endpoint) for number, endpoint in endpoints.items() if number != own]
         if own not in endpoints or any(url.scheme != "http" for url in urls):

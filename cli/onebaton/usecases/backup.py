@@ -41,7 +41,7 @@ def create_backup(context: Context, *, log_only: bool) -> BackupRow:
 
 
 def _warn_of_local_files(context: Context, world: World) -> None:
-    """They are recorded too: a restore must not destroy the machine that has them."""
+    """Warn of local files and record them: a restore must not destroy their machine."""
     leader = world.leader
     if leader is None or leader.facts is None or not leader.facts.local_datastores:
         return

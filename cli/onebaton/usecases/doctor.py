@@ -62,7 +62,7 @@ def _try_plan(context: Context, target: Target, world: World) -> tuple[Finding, 
 
 
 def _find_references(context: Context, world: World) -> tuple[Reference, ...] | Unknown:
-    """They block nothing, so a plan does not wait for this search."""
+    """Search for references. They block nothing, so a plan does not wait for this."""
     hosts = [member.host for member in world.leader_first if member.facts is not None]
     if context.config.clone is not None or not hosts:
         return ()

@@ -70,7 +70,7 @@ def make_plan(
 def upgrade_hosts(
     given: Context, request: HostRequest, show_plan: Callable[[PlanView], None] | None = None
 ) -> ReportView:
-    """With ``show_plan``, a plan that was not reviewed is shown and has to be confirmed."""
+    """Upgrade the hosts. With ``show_plan``, an unreviewed plan has to be confirmed."""
     require_no_clone(given, "the hypervisors")
     file = plan_file.read_as(given.options.plan, HostsArtefact) if given.options.plan else None
     with (

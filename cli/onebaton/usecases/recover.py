@@ -24,7 +24,10 @@ from onebaton.workflows.recovery.stopped_zone import start_stopped_zone
 def recover(
     context: Context, use: Sequence[str] = (), discard: Sequence[str] = (), rows: Sequence[str] = ()
 ) -> ReportView:
-    """``use`` and ``discard`` name versions of disks and images, and ``rows`` those of rows."""
+    """Start a stopped zone, repair its data, and end its interrupted operations.
+
+    ``use`` and ``discard`` name versions of disks and images, and ``rows`` those of rows.
+    """
     require_no_clone(context, "the hypervisors")
     with begin_change(context, "recover") as change:
         world = _observe_serving(change)

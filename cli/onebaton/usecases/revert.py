@@ -59,7 +59,7 @@ def plan_revert(context: Context) -> tuple[PlanView, RollbackArtefact]:
 
 
 def apply_revert(given: Context, file: PlanFile[RollbackArtefact]) -> ReportView:
-    """``rollout --plan`` with the plan of a rollback."""
+    """Run ``rollout --plan`` with the plan of a rollback."""
     with use_plan_options(given, file) as context:
         require_trusted(context, file, "plan", "rollout")
         options, record = context.options, context.notes.cutover.load()

@@ -149,7 +149,7 @@ def _prove(context: Context, sides: Sides) -> tuple[Finding, ...]:
 
 
 def _estimate(context: Context, world: World, record: CutoverRecord) -> float | None:
-    """With the waves in which the hypervisors get the old drivers, if a leader can list them."""
+    """Estimate the duration, with the waves of drivers if a leader can list the hosts."""
     step_ids = [choose_rollback(world).id]
     if context.config.upgrades_hosts:
         with suppress(OnebatonError):
@@ -160,7 +160,7 @@ def _estimate(context: Context, world: World, record: CutoverRecord) -> float | 
 
 
 def look_for_obstacles(context: Context, world: World) -> tuple[Finding, ...] | Unknown | None:
-    """``None`` unless the new generation serves beside a kept old one."""
+    """Find the obstacles; ``None`` unless the new generation serves beside a kept old one."""
     record = world.last_cutover
     if record is None or record.state is not CutoverState.SERVED or record.rollback is not None:
         return None

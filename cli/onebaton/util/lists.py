@@ -22,7 +22,7 @@ def group_rows(output: str) -> dict[str, list[list[str]]]:
 
 
 def name_some(values: Sequence[object], limit: int | None = None, *, total: int = 0) -> str:
-    """``a, b and 3 more``; ``total`` is their number if only the first ones are given."""
+    """Format ``a, b and 3 more``. Give ``total`` if these are only the first values."""
     more = max(total, len(values)) - len(values[:limit])
     return ", ".join(map(str, values[:limit])) + (f" and {more} more" if more else "")
 

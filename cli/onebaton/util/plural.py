@@ -2,5 +2,5 @@
 
 
 def plural(count: int, one: str, several: str = "") -> str:
-    """``1 server`` or ``3 servers``; ``several`` is for words that do not just gain an s."""
+    """Format ``1 server`` or ``3 servers``. ``several`` is an irregular plural."""
     return f"{count} {one if count == 1 else several or f'{one}s'}"

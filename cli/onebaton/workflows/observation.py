@@ -86,7 +86,10 @@ def _is_urgent(world: World) -> bool:
 
 
 def survey_cloud(context: Context, world: World, *, log_in: Logins) -> CloudSurvey | Unknown:
-    """Empty without a leader, and for a clone: its hosts are those of the zone that it copies."""
+    """Survey the hosts and datastores.
+
+    Empty without a leader, and for a clone: its hosts are those of the zone that it copies.
+    """
     if context.config.clone is not None or world.leader is None:
         return CloudSurvey()
     try:

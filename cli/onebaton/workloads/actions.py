@@ -90,7 +90,7 @@ def _update(cloud: Cloud, sample: Sample) -> Iterator[Element]:
 
 
 def _reconfigure(cloud: Cloud, sample: Sample) -> Iterator[Element]:
-    """``onevm updateconf`` without a change."""
+    """Run ``onevm updateconf`` without a change."""
     template, vm = Element("TEMPLATE"), cloud.read("vm", sample.id)
     for name in ("OS", "FEATURES", "INPUT", "GRAPHICS", "VIDEO", "RAW", "CPU_MODEL", "CONTEXT"):
         template.extend(vm.iterfind(f"TEMPLATE/{name}"))

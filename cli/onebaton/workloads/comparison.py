@@ -90,7 +90,7 @@ class Comparison:
         self._not_covered += trials.not_covered
 
     def try_old_formats(self) -> None:
-        """This comes last, because it damages service templates."""
+        """Send the service templates in their old format. That damages them, so it comes last."""
         self._clients += clients.describe_old_formats(self.old, self.new, self._sound)
 
     def make_view(self) -> WorkloadsView:

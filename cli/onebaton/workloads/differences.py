@@ -56,7 +56,7 @@ def _without_equals(elements: Sequence[Element], others: Sequence[Element]) -> l
 
 
 def _name(element: Element) -> str:
-    """Without its namespace."""
+    """Return an element's name without its namespace."""
     return element.tag.rpartition("}")[2]
 
 

@@ -23,7 +23,10 @@ def describe_effect(row: EffectRow) -> str:
 
 
 def _blocks(trials: WorkloadsView, row: EffectRow, accepted: Collection[str]) -> bool:
-    """Without an upgrade, another result is the purpose of a change. A failure never is."""
+    """Whether an effect refuses the rollout.
+
+    Without an upgrade, another result is the purpose of a change. A failure never is.
+    """
     refuses = row.is_failure or (trials.is_upgrade and not row.is_warning)
     return refuses and not is_accepted(row.id, accepted)
 

@@ -157,7 +157,7 @@ def _list_examples(found: Sequence[tuple[RowKey, Difference]]) -> str:
 
 
 def _choose_samples(cloud: Cloud, samples: Sequence[Sample]) -> dict[str, Sample]:
-    """Of each kind: an ordinary user's object if there is one, with as many parts as possible."""
+    """Choose an object of each kind: if possible an ordinary user's, with many parts."""
     administrator = cloud.read("user", 0).findtext("NAME")
 
     def rank(sample: Sample) -> tuple[bool, bool, int]:

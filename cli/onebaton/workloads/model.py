@@ -133,10 +133,10 @@ class Cloud(Protocol):
         """The answer of ``one.KIND.info``."""
 
     def list_hosts(self) -> Sequence[Element]:
-        """As they were at the first call."""
+        """List the hosts as they were at the first call."""
 
     def call_flow(self, request: str, body: Mapping[str, object], *, user: str) -> Any:  # noqa: ANN401 - JSON
         """Send OneFlow a request such as ``PUT /service/7``; raises TrialError if that fails."""
 
     def read_file(self, path: str) -> str:
-        """Empty if there is no such file."""
+        """Read a file of the sandbox; empty if there is none."""

@@ -47,7 +47,7 @@ def _place_one(cloud: Cloud, sample: Sample) -> Iterator[Element]:
 
 
 def _place_series(cloud: Cloud, sample: Sample) -> Iterator[Element]:
-    """Only the first VM has to fit into the hosts and its owner's quotas."""
+    """Place several VMs. Only the first has to fit into the hosts and its owner's quotas."""
     with _undoing(cloud):
         yield _place(cloud, instantiate_vm(cloud, sample, is_held=True))
         with contextlib.suppress(TrialError):

@@ -111,7 +111,7 @@ def _answer_inputs(part: Json) -> Json:
 
 
 def _remove_copies(vm: Element, inputs: Collection[str]) -> None:
-    """From 7.0 on, a VM's user template has the service's inputs too, where they have no effect."""
+    """Remove the service's inputs, which 7.x copies into a VM, where they have no effect."""
     for attributes in vm.iterfind("USER_TEMPLATE"):
         attributes[:] = [one for one in attributes if one.tag not in map(str.upper, inputs)]
 

@@ -17,7 +17,7 @@ def parse_answer(
 
 
 def stream_objects(answer: object, method: str, tag: str) -> Iterator[Element]:
-    """Each object is valid only until the next: a whole pool would be a large tree."""
+    """Yield a pool's objects. To save memory, each is valid only until the next."""
     source, depth, level = io.BytesIO(str(answer).encode()), 0, int("pool" in method)
     del answer
     with _explaining(method, StepFailedError):

@@ -50,7 +50,7 @@ is_firewall_tool = debian.match_names(
 
 
 def find_firewall(scan: Scan) -> Item | None:
-    """``None`` if the machine accepts everything."""
+    """Return a machine's firewall as an item; ``None`` if it accepts everything."""
     ports = ", ".join(sorted(scan.names("port"), key=int))
     item = Item(FIREWALL_ITEM, f"packet filter in front of the TCP ports {ports}", "declared")
     try:

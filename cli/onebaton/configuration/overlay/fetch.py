@@ -52,7 +52,7 @@ class ServerFiles:
         return syntax, read_values(syntax, original), read_values(syntax, present)
 
     def list_files(self) -> list[str]:
-        """Its changed configuration and hooks. Drivers and data are only carried over."""
+        """List the changed configuration and hooks. Drivers and data are only carried over."""
         edited = self.edited
         own = (name for name, file in edited.present.items() if _is_fetched(name, file))
         unknown = edited.digests.keys() - edited.originals.keys()

@@ -26,7 +26,7 @@ def merge_arguments(original: str, edited: str, new: str) -> str | None:
 
 
 def unite_arguments(edited: str, new: str) -> str:
-    """Without the original: the edited value, whose lists gain the names of the new one."""
+    """Add the new value's names to the edited lists, if the original is unknown."""
     ours, theirs = _split(edited), _split(new)
     if ours is None or theirs is None:
         return edited

@@ -59,7 +59,7 @@ class Blocks(Syntax):
             seen.add(name)
 
     def matches(self, wanted: str | None, found: str | None) -> bool:
-        """``onecfg`` writes YAML with its own indentation and quotes."""
+        """Compare YAML by its content: ``onecfg`` writes its own indentation and quotes."""
         if super().matches(wanted, found):
             return True
         return bool(wanted and found and not _is_variable(wanted) and is_same_yaml(wanted, found))

@@ -142,7 +142,10 @@ def _apply_hunks(lines: list[str], ours: Sequence[_Hunk], theirs: Sequence[_Hunk
 
 
 def _hunks(lines: Sequence[str], changed: str, *, is_late: bool) -> list[_Hunk]:
-    """With ``is_late``, each takes the last place that leaves a line before the next change."""
+    """List the changes that lead to ``changed``.
+
+    With ``is_late``, each takes the last place that leaves a line before the next change.
+    """
     new = changed.splitlines(keepends=True)
     matcher = SequenceMatcher(None, lines, new, autojunk=False)
     hunks, changes = [], matcher.get_opcodes()

@@ -84,7 +84,7 @@ class SshStandBy:
         return not runs
 
     def _end_warm_up(self, host: SshTarget) -> None:
-        """Without a heartbeat, it waits 15 s longer before it stands for election."""
+        """Send a heartbeat. Without one, ``oned`` stands for election 15 s later."""
         status = self.held_status(host)
         if status is not None and status.state is RaftState.FOLLOWER:
             with suppress(NoAnswerError, ZoneRefusal):

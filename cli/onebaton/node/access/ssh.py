@@ -172,7 +172,7 @@ class Ssh:
         return process.attach(["ssh", *options, self._target(host), shlex.join(words)])
 
     def standalone_command(self, timeout_s: float) -> tuple[str, str]:
-        """For another program: ssh's command line up to the host, and a root shell to run there."""
+        """Return ssh's command line up to the host and a root shell, for another program."""
         user = self._config.user
         login = ["ssh", *self._options_with({"ControlPath": "none", "User": user})]
         script = f"{_PRELUDE}; exec timeout -k 5 {timeout_s:.0f} sh -s"

@@ -307,7 +307,7 @@ class Names:
 
 
 def standby_names(database: str) -> Names:
-    """For a stand-by: the migrated database has the configured name, because it will be served."""
+    """Name a stand-by's databases. The migrated one will be served, so it has the own name."""
     return Names(
         replica=derive_name(database, "_warm"),
         migrated=database,
@@ -317,7 +317,7 @@ def standby_names(database: str) -> Names:
 
 
 def rehearsal_names(database: str) -> Names:
-    """For a rehearsal: the seeded database itself is the replica."""
+    """Name a rehearsal's databases. The seeded database itself is the replica."""
     return Names(
         replica=database,
         migrated=derive_name(database, "_ahead"),

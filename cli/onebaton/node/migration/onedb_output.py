@@ -26,7 +26,10 @@ def list_warnings(upgrade: OnedbRun) -> tuple[str, ...]:
 
 
 def count_errors(fsck: OnedbRun) -> int | None:
-    """``None`` if the check did not finish. From 7.2 on, status 1 means that it found errors."""
+    """Count the errors of ``onedb fsck``.
+
+    ``None`` if the check did not finish. From 7.2 on, status 1 means that it found errors.
+    """
     totals = [int(found[1]) for line in fsck.lines if (found := _TOTAL.search(line))]
     return totals[-1] if totals and fsck.status in (0, 1) else None
 

@@ -15,7 +15,7 @@ ASK_TIMEOUT_S = 5.0
 def post_on_node(
     nodes: NewNodes, host: SshTarget, body: bytes, timeout_s: float, before: str = ":"
 ) -> bytes:
-    """``before`` is a command that runs once the request can be sent."""
+    """Send a request to a node's own ``oned``. The command ``before`` runs just before."""
     head = (
         f"POST /RPC2 HTTP/1.0\r\nHost: localhost:{nodes.port}\r\nContent-Type: text/xml\r\n"
         f"Content-Length: {len(body)}\r\nConnection: close\r\n\r\n"
@@ -31,7 +31,7 @@ def post_on_node(
 
 
 def api_on_node(nodes: NewNodes, host: SshTarget, session: Secret, *, before: str = ":") -> OneZone:
-    """Its calls take any ``endpoint``, which only appears in messages."""
+    """Open the API of a node's own ``oned``. A call's ``endpoint`` is only for messages."""
 
     def post(_endpoint: str, body: bytes) -> bytes:
         try:

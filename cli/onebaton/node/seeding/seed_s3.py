@@ -205,7 +205,7 @@ class SeedInParts(seed.Seeding):
     def seed(
         self, database: str, source: SshTarget, targets: Sequence[SshTarget], *, timeout_s: float
     ) -> None:
-        """Also fails, before any change, if a machine lacks a tool or the bucket is unusable."""
+        """Seed the targets. A missing tool or an unusable bucket fails before any change."""
         if not targets:
             return
         deadline = time.monotonic() + timeout_s

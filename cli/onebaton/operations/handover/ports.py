@@ -45,7 +45,7 @@ class Drivers(Protocol):
     def read_tenure(
         self, leader: Member, stamps: Collection[Stamp]
     ) -> tuple[Collection[str], Collection[Subject]]:
-        """This leader's marks, and the objects that have left their state under it."""
+        """Read this leader's marks, and the objects that have left their state under it."""
 
     def deliver(self, leader: Member, parcels: Sequence[Parcel]) -> None:
         """Give the results to the leader; its ``oned`` stores them a moment later."""

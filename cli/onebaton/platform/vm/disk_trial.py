@@ -47,7 +47,7 @@ class Qemu:
 
     @classmethod
     def find(cls) -> Self | None:
-        """This machine's QEMU, if it has one; the second name is that of RHEL."""
+        """Find this machine's QEMU, if it has one. The second name is that of RHEL."""
         program = shutil.which("qemu-system-x86_64") or shutil.which("/usr/libexec/qemu-kvm")
         if program is None:
             return None

@@ -91,7 +91,7 @@ class OldDatabases:
                 )
 
     def execute(self, statements: Sequence[str]) -> None:
-        """In one transaction on each database."""
+        """Run the statements in one transaction on each database."""
         text = ";\n".join(["BEGIN", *statements, *self._to_records(statements), "COMMIT"])
         on_all([*self.sessions], lambda host: self.sessions[host].change(text, what="writing rows"))
 
@@ -116,7 +116,7 @@ class OldDatabases:
         return f"REPLACE INTO {name} ({identifiers(table.names)}) VALUES ({values})"
 
     def _to_literal(self, column: str, value: bytes | None) -> str:
-        """It stands for the same bytes in a connection with any character set."""
+        """Write a literal that has the same bytes in a connection with any character set."""
         if value is None:
             return "NULL"
         if isinstance(self.reader, SqliteReader):

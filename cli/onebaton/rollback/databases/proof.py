@@ -56,7 +56,7 @@ class ChangedObject(NamedTuple):
 
 
 def call_that_reads(row: Row) -> str | None:
-    """``METHOD ID``; ``None`` if the API has no such call."""
+    """Return the call that reads a row, as ``METHOD ID``; ``None`` if the API has none."""
     if row.table == "schedaction_pool":
         return f"{row.text('type').lower()}.info {int(row.text('parent_id'))}"
     return f"{_INFO[row.table]} {int(row.id)}" if row.table in _INFO else None

@@ -36,7 +36,7 @@ class Snapshot:
             yield from read_rows(self.reader, self.tables[table], chunk).values()
 
     def find_keys(self, table: str, texts: Iterable[str]) -> list[str]:
-        """Of the rows whose body contains one of the texts."""
+        """Find the keys of the rows whose body contains one of the texts."""
         condition = " OR ".join(f"INSTR(BINARY body, {literal(text)})" for text in texts)
         return self.reader.list_keys(self.tables[table], condition)
 
@@ -111,7 +111,7 @@ def find_differing(
 def read_pairs(
     old: MariaDbReader, new: MariaDbReader, table: Table, keys: Iterable[str]
 ) -> Iterator[list[Pair]]:
-    """In chunks, so that the memory does not grow with their number."""
+    """Read the rows in chunks, so that the memory does not grow with their number."""
     for chunk in in_chunks(sorted(keys, key=lambda key: (len(key), key))):
         before, after = read_rows(old, table, chunk), read_rows(new, table, chunk)
         found = (key for key in chunk if key in before or key in after)

@@ -55,7 +55,7 @@ class Chain:
 
     @cached_property
     def features(self) -> Sequence[Feature]:
-        """Those that the old release lacks. A patch release adds some without a migrator."""
+        """The features that the old release lacks. Some come without a migrator."""
         return [one for step in STEPS for one in step.features if self._is_new(one.since)]
 
     @property

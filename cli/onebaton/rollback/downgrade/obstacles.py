@@ -43,7 +43,10 @@ class Obstacles:
         return markers | {table: [""] for table in _DRIVERS}
 
     def find(self, row: Row, database: NewDatabase, old: Row | None = None) -> Iterator[Finding]:
-        """``old`` is the same row in the old database. Raises ValueError if a row is damaged."""
+        """Find what keeps a row from being converted.
+
+        ``old`` is the same row in the old database. Raises ValueError if a row is damaged.
+        """
         item = name_item(row.table, row.id)
         return (offer(one, item) for one in self._find(row, database, old))
 

@@ -292,7 +292,7 @@ def _wait_held_by_others(ctx: StepContext, leader: Server, leaving: Server) -> N
 
 
 def _why_not_held(ctx: StepContext, server: Server, term: int, index: int) -> str:
-    """Empty if the server serves in this term, and has the record."""
+    """Return the problem; empty if the server serves in this term, and has the record."""
     try:
         own = ctx.api.raft_status(server.endpoint)
     except OnebatonError as error:

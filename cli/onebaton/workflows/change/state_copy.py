@@ -70,7 +70,7 @@ def _list_running(nodes: Sequence[Node]) -> list[SshTarget]:
 
 
 def recover_state(context: Context, command: str) -> None:
-    """Before a command: take the nodes' copy if it is newer than the state."""
+    """Take the nodes' copy before a command, if it is newer than the state."""
     if command not in (*_DECIDING, *_READING) or not context.options.config.exists():
         return
     if not _is_supported(context):
@@ -168,7 +168,7 @@ class StateCopy:
 
     @contextlib.contextmanager
     def updating(self, require_lock: Callable[[], object]) -> Iterator[None]:
-        """At the end of the block, also if a step has failed."""
+        """Update the nodes' copies at the end of the block, also if a step has failed."""
         try:
             yield
         except OnebatonError:

@@ -128,7 +128,7 @@ class HostRun:
         self._change.take_steps(decide, inherits_stop=True)
 
     def conclude(self, upgrade: FleetUpgrade) -> None:
-        """After the last waves of a command: note the result."""
+        """Note the result after the last waves of a command."""
         if done := upgrade.count_done():
             self.notes.append(f"{plural(done, 'hypervisor has', 'hypervisors have')} passed")
         self.notes += upgrade.list_left()

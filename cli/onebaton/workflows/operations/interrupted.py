@@ -88,7 +88,7 @@ class RecoveryRun:
 
     @property
     def notes(self) -> tuple[str, ...]:
-        """For the report: what concerns local files, every decision, and what was not touched."""
+        """The report's lines: local files, every decision, and what was not touched."""
         notes = [*self.context.mover.warnings, *self.context.driver_results.notes]
         notes += [decision.note for decision in self._decisions]
         if self._left:
@@ -110,7 +110,7 @@ class RecoveryRun:
             raise StrandedError(self.undecided, self.context.options.command_line("recover"))
 
     def forget(self) -> None:
-        """Once a report has the decisions."""
+        """Forget the decisions, once a report has them."""
         note = self.context.notes.recovery
         if self._decisions and (record := note.load()) is not None:
             # A later recovery may have been interrupted.

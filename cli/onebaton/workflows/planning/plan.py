@@ -105,7 +105,7 @@ class Decision:
 
     @property
     def whole_plan(self) -> Plan:
-        """With the waves in their places, to be shown."""
+        """The plan to show, with the waves in their places."""
         steps, at = self.plan.transitions, self.leader_change or 0
         early = as_transitions(self.waves[0], steps[at].before if steps else self.world.quorum)
         late = as_transitions(self.waves[1], steps[-1].after if steps else self.world.quorum)

@@ -25,7 +25,7 @@ _UNTRIED = "what the new nodes do to VMs, templates and services is not known ye
 
 
 def find_trials(context: Context, desired: DesiredState) -> WorkloadsView | None:
-    """Those of the image's rehearsal, unless the repository's files have changed since."""
+    """Return the rehearsal's trials, unless the repository's files have changed since."""
     cut = desired.cut
     trials = cut.rehearsal.workloads if cut.rehearsal is not None else None
     if trials is None or cut.rehearsal_age_s > cut.rehearsal_max_age_s:
@@ -49,7 +49,7 @@ def _select_decisive(overlay: Overlay) -> Overlay:
 
 
 def needs_trials(context: Context, situation: Situation) -> bool:
-    """Also after a refusal, because the operator may have corrected the objects since."""
+    """Whether the trials are missing or have refused: the objects may be corrected now."""
     if not can_affect_workloads(context, situation):
         return False
     trials = find_trials(context, situation.desired)

@@ -68,7 +68,7 @@ class Revisions:
 
     @cached_property
     def _recorded(self) -> Mapping[Node, Definition]:
-        """Without the nodes that are kept for a rollback, and those of which nothing is known."""
+        """The nodes' definitions, without unknown ones and those kept for a rollback."""
         definitions, records = self.context.definitions, self.context.definitions.load()
         found = {node: definitions.read(find_record(records, node)) for node in self._nodes}
         running = (n for n in self._nodes if found[n] is None and n.state is NodeState.RUNNING)
@@ -140,7 +140,7 @@ class Revisions:
 
     @property
     def for_rehearsal(self) -> int:
-        """That of a node that a rehearsal has kept, unless the repository has changed since."""
+        """Return the revision of a rehearsal's kept node, unless the repository has changed."""
         kept = (number for number in self._list_fitting() if number < 0)
         return next(kept, min([0, *self._groups]) - 1)
 

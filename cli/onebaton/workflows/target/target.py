@@ -54,14 +54,14 @@ class Target:
 
     @cached_property
     def desired(self) -> DesiredState:
-        """With the revision that the zone has, or is being rolled to."""
+        """The desired state, with the revision that the zone has or is being rolled to."""
         digest, begun = self.image.digest, self._context.notes.rollout.load()
         own = [r.revision for r in self._context.definitions.load() if r.image_digest == digest]
         revision = begun.revision if begun and begun.digest == digest else max([0, *own])
         return replace(self.desire(self.image), revision=revision)
 
     def choose(self, world: World) -> DesiredState:
-        """With the revision that the repository describes."""
+        """Return the desired state, with the revision that the repository describes."""
         return replace(self.desired, revision=self.compare(world).chosen)
 
     def compare(self, world: World) -> Revisions:
@@ -189,7 +189,10 @@ def _find_unfinished(context: Context) -> tuple[str, str]:
 
 
 def _find_held_image(context: Context) -> str | None:
-    """Of a cut-over that is not final, unless a roll beside its old servers is possible."""
+    """Find the image of a cut-over that is not final.
+
+    There is none if a roll beside its old servers is possible.
+    """
     record, config = context.notes.cutover.load(), context.config
     if record is None or record.state is CutoverState.FINAL:
         return None

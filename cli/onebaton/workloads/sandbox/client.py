@@ -66,7 +66,7 @@ class Client(Cloud):
                 time.sleep(0.2)
 
     def _explain_start(self, program: str, problem: str) -> StepFailedError:
-        """``oned.log`` has the configuration too, so only its errors are shown."""
+        """Explain a failed start. ``oned.log`` has secrets too, so only its errors are shown."""
         log = self.read_file("/var/log/one/oned.log").splitlines()
         printed = self.read_file("/var/log/one/start.log").splitlines()
         return StepFailedError(

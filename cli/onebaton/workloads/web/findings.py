@@ -53,7 +53,7 @@ class Accounts:
 def compare_web(
     old: Accounts, new: Accounts, old_files: WebFiles, new_files: WebFiles
 ) -> Iterator[EffectRow]:
-    """``new`` is the migration of ``old``."""
+    """Yield what would change for users. ``new`` is the migration of ``old``."""
     if (fireedge := new_files.fireedge) is None:
         return
     if old_files.sunstone is not None and new_files.sunstone is None:

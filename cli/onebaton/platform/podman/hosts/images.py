@@ -139,7 +139,10 @@ class HostImages:
                 raise explain_failure(error.completed, host, what) from None
 
     def prune(self, hosts: Iterable[str], discarded: str = "") -> None:
-        """``discarded`` is the digest of an image that no future node needs; ``*`` for all."""
+        """Remove unused images from the hosts.
+
+        ``discarded`` is the digest of an image that no future node needs; ``*`` for all.
+        """
         script = shell.script(
             "platform/podman/hosts/prune_images.sh",
             repository=self._repository,

@@ -41,7 +41,7 @@ class Delta:
 
     @property
     def size(self) -> int:
-        """Without the headers."""
+        """The size in bytes, without the headers."""
         return sum(member.size for member in self.members)
 
     def read(self, name: str) -> Iterator[bytes]:

@@ -33,7 +33,7 @@ class Maintenance:
 
 
 def read_maintenance(ssh: Ssh, hosts: Iterable[str]) -> dict[str, Maintenance]:
-    """Of the hosts that answer. Other checks report the rest."""
+    """Read the maintenance of the hosts that answer. Other checks report the rest."""
     script = shell.script("platform/podman/hosts/maintenance.sh")
 
     def read(host: str) -> Maintenance:
