@@ -229,7 +229,7 @@ def test_under_writes_of_every_pool_nothing_is_lost(cut: Lab):
     rehearsal = run(cut.command("rehearse", *ACCEPTED))
     rehearsal.show("rehearse with the migrator as it is")
     assert rehearsal.status == 0, rehearsal.err
-    assert " s offline)" in unfolded(rehearsal.out)
+    assert " s with an offline" in unfolded(rehearsal.out)
     refuse_a_change_that_does_not_fit(cut)
     killed_while_held(cut)
     used, notes = cut_over(cut, LATEST)

@@ -55,7 +55,7 @@ def test_adopt_drafts_the_hypervisor(zone: Zone, administrator: Administrator):
 
 
 def test_rehearse(zone: Zone, administrator: Administrator):
-    assert " s offline)" in " ".join(administrator.onebaton("rehearse").out.split())
+    assert " s with an offline" in " ".join(administrator.onebaton("rehearse").out.split())
     assert zone.estate.containers() == []
 
 

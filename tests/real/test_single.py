@@ -55,7 +55,7 @@ def test_adopt(zone: Zone, administrator: Administrator):
 def test_rehearse(zone: Zone, administrator: Administrator):
     with zone.under_writes("rehearsal of a single front-end"):
         rehearsal = administrator.onebaton("rehearse")
-    assert " s offline)" in unfolded(rehearsal.out)
+    assert " s with an offline" in unfolded(rehearsal.out)
     assert zone.figures[-1].failed_calls == 0, "reading SQLite made oned's calls fail"
     administrator.onebaton("plan", status=CHANGES)
 

@@ -58,8 +58,11 @@ def _shared(
     ] = None,
     version: Version = None,
     cut: Annotated[
-        Literal["auto", "stand-by", "plain"] | None,
-        typer.Option(help="How a schema change is carried out; overrides `rollout.cut`."),
+        Literal["auto", "stand-by", "offline", "plain"] | None,
+        typer.Option(
+            metavar="auto|stand-by|offline",
+            help="How a schema change is carried out; overrides `rollout.cut`.",
+        ),
     ] = None,
     accept_loss: Annotated[
         list[str] | None,

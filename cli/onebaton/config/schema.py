@@ -349,7 +349,12 @@ class HypervisorsConfig(Section):
 
 
 #: How the database schema is migrated.
-Cut = Literal["auto", "stand-by", "plain"]
+Cut = Literal["auto", "stand-by", "offline", "plain"]
+
+
+def as_stored(cut: Cut) -> Literal["auto", "stand-by", "plain"]:
+    """Plans and records call the offline migration ``plain``."""
+    return "plain" if cut == "offline" else cut
 
 
 class RolloutConfig(Section):
@@ -363,7 +368,7 @@ class RolloutConfig(Section):
     oned.broadcast_timeout_ms, and below oned.election_timeout_ms."""
     cut: Cut = "auto"
     """How the database schema is migrated. stand-by: ahead, on a copy that runs the next release.
-    plain: offline, while no server runs. auto: stand-by if the rehearsal proved it, else plain."""
+    offline (or plain): while no server runs. auto: stand-by if the rehearsal has proved it."""
     max_outage_s: Seconds = 900.0
     """Maximum write downtime of a cut-over, in seconds. A longer estimate is refused. A cut-over
     that takes longer is rolled back, by the old servers themselves if onebaton died."""

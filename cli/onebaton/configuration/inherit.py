@@ -145,7 +145,7 @@ class NodeChanges(NodeEdits):
         updated -= {f"/{n}" for n in (APPLIED, *overlay, *merge.applied.overlay)}
         changes = {change.path: change for change in found.changes if not change.conflict}
         for path in sorted(updated):
-            change = changes.get(path, f"{path} as the image has it")
+            change = changes.get(path, f"{path}: using the image's version")
             self.reporter.note(f"carried over to {names}: {change}")
 
     def _update(

@@ -41,7 +41,7 @@ class Downtime:
                 f"the downtime exceeds its limit of {limit_s:g} s: {passed_s:.1f} s have passed",
                 resolution="Check which part was slow, then run the same command again. The limit "
                 f"is rollout.max_outage_s; with the stand-by it is at most {held_s:g} s, which "
-                "timeout_factor raises, unlike with the offline migration (--cut plain).",
+                "timeout_factor raises, unlike with the offline migration (--cut offline).",
             )
         return limit_s - passed_s
 

@@ -193,7 +193,7 @@ def standby_proven(situation: Situation) -> Iterator[Finding]:
             "standby-unproven",
             "a premigrated copy was not proven equal to a fully migrated one",
             "; ".join(cut.rehearsal.doubts) or f"not tried in {cut.rehearsal.kept_as}",
-            "Use the offline migration (`--cut plain`), or let the rehearsal decide (`--cut "
+            "Use the offline migration (`--cut offline`), or let the rehearsal decide (`--cut "
             "auto`).",
         )
 
@@ -206,7 +206,7 @@ def downtime_within_limit(situation: Situation) -> Iterator[Finding]:
         return
     remedy = "Raise rollout.max_outage_s if that downtime is acceptable."
     if allowed_s < cut.max_outage_s:
-        remedy = "Use the offline migration (`--cut plain`) if its downtime is acceptable."
+        remedy = "Use the offline migration (`--cut offline`) if its downtime is acceptable."
     held_s = found.outage_s("stand-by")
     held_allowed_s = allowed_outage_s(cut.max_outage_s, "stand-by", cut.deadline_factor)
     if found.ahead_proven and held_s is not None and held_s <= held_allowed_s:
@@ -237,7 +237,7 @@ def log_retention_suffices(situation: Situation) -> Iterator[Finding]:
             f"{rate:.1f} records/s for {taken_s:.0f} s are {rate * taken_s:.0f}, and "
             f"LOG_RETENTION {settings.log_retention} leaves {budget:.0f}",
             "Prepare at a time with fewer writes, raise LOG_RETENTION, or use the offline "
-            "migration (`--cut plain`).",
+            "migration (`--cut offline`).",
         )
 
 

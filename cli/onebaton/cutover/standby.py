@@ -82,7 +82,7 @@ class StandbyCut(CutMethod):
                 f"after the last records, rows on {self.new.host.name} differ from {source.name}",
                 details=[f"tables: {', '.join(differing)}"],
                 resolution="Rehearse again (`onebaton rehearse`), or use the offline migration "
-                "(--cut plain).",
+                "(--cut offline).",
             )
 
     def promote(self) -> None:

@@ -60,7 +60,7 @@ def _downtime(view: RehearsalView) -> Parts:
     if view.measured_s is not None:
         yield Line(f"write downtime in the clone {view.clone}: {view.measured_s:.1f} s", "bold")
     elif view.way == "stand-by":
-        both = f"{view.forecast_ahead_s:.1f} s ({view.forecast_s:.0f} s offline)"
+        both = f"{view.forecast_ahead_s:.1f} s; {view.forecast_s:.0f} s with an offline migration"
         yield Line(f"estimated write downtime: {both}", "bold")
     elif view.way is not None:
         yield Line(f"estimated write downtime: {view.forecast_s:.1f} s, offline", "bold")

@@ -92,8 +92,8 @@ def omit_printed(what: Shown, notes: Collection[str], warnings: Collection[str])
     if not isinstance(what, ReportView):
         return what
     left = [note for note in what.notes if note not in notes and note not in warnings]
-    if count := len({*what.notes}.intersection(warnings)):
-        left.insert(0, ClosingNote(f"see {plural(count, 'warning')} above"))
+    if not {*what.notes}.isdisjoint(warnings):
+        left.insert(0, ClosingNote(f"see {plural(len(warnings), 'warning')} above"))
     return replace(what, notes=tuple(left))
 
 

@@ -41,7 +41,7 @@ def recover(
                 _recover_operations(change, world, use, discard)
             if equalizer.failure is not None:
                 raise equalizer.failure
-        result = "recovered" if change.recorder.steps else "interrupted operations were not found"
+        result = "recovered" if change.recorder.steps else "no operation was interrupted"
         title = f"zone {context.config.zone.name}: {result}"
         return change.report(title, notes=equalizer.notes, nothing=equalizer.notes)
 

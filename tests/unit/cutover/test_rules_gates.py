@@ -78,7 +78,7 @@ def test_the_stand_by_is_asked_for_and_not_proven():
     assert found.startswith(
         "a premigrated copy was not proven equal to a fully migrated one: vm_pool differs."
     )
-    assert "`--cut plain`" in found
+    assert "`--cut offline`" in found
 
 
 def test_the_forecast_of_the_chosen_method_counts():

@@ -65,7 +65,7 @@ def shown(view: RehearsalView, *, verbose: bool = True) -> str:
         "user_pool 7",
         "3.0 MiB",
         "512.0 MiB",
-        "(42 s offline)",
+        "; 42 s with an offline migration",
         "40 → 0",
         "then synced in batches: user_pool 3",
         "compared with a full migration: all 3 tables; the last batch took 1.6 s",

@@ -189,7 +189,7 @@ class SshCopies:
                     for name, at in (("migrated", migrated), ("replica", reached))
                 ],
                 resolution="Run the same command again. If it fails here again, use the offline "
-                "migration (--cut plain).",
+                "migration (--cut offline).",
             )
 
     def stage(self, host: SshTarget) -> PremigrationStage | None:

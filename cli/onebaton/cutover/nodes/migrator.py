@@ -35,7 +35,7 @@ class Migrator:
                 self.run.result()
                 raise StepFailedError(
                     f"onedb upgrade on {self.lock.place} ended without reading its database",
-                    resolution="Use the offline migration (--cut plain).",
+                    resolution="Use the offline migration (--cut offline).",
                 )
             if time.monotonic() >= until:
                 raise DeadlineError(

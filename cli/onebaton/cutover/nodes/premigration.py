@@ -415,7 +415,7 @@ class Premigration:
             f"the migrated batch conflicts with the copy on {self.host.name}",
             details=[problem],
             resolution="This pair of releases cannot be premigrated: use the offline migration "
-            "(--cut plain).",
+            "(--cut offline).",
         )
 
 

@@ -8,6 +8,7 @@ from functools import cached_property
 from onebaton.adoption.inventory import review_image
 from onebaton.backup.restore import restore_note
 from onebaton.config.packages import WEB_PACKAGES
+from onebaton.config.schema import as_stored
 from onebaton.context import Context
 from onebaton.errors import ConfigError, RefusedError
 from onebaton.image.inputs import list_inputs
@@ -111,7 +112,7 @@ class Target:
             preferred_timeout_ms=config.rollout.steered_election_timeout_ms,
             port=config.zone.port,
             cut=CutoverOptions(
-                method=context.options.cut or config.rollout.cut,
+                method=as_stored(context.options.cut or config.rollout.cut),
                 max_outage_s=config.rollout.max_outage_s,
                 deadline_factor=config.deadline_factor,
                 rehearsal_max_age_s=config.rollout.rehearsal_max_age_days * DAY_S,
