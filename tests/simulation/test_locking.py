@@ -291,7 +291,7 @@ def test_a_run_that_stalls_in_a_rollback_asks_again_before_it_releases(site: Sit
     assert set(site.cluster.elections) <= cutover.new_names(site.cluster)
 
 
-@pytest.mark.parametrize("way", ["roll", "stand-by", "plain"])
+@pytest.mark.parametrize("way", ["roll", "stand-by", "offline"])
 def test_no_machine_is_asked_in_a_downtime(site: Site, way):
     leaders = []
     site.files.before = lambda _what: leaders.append(site.cluster.leader)
@@ -300,6 +300,7 @@ def test_no_machine_is_asked_in_a_downtime(site: Site, way):
     else:
         site.choose_next_schema()
         assert site.first.run("rollout", "--cut", way) == 0, site.first.err
+        assert ("offline migration" in site.first.err) == (way == "offline")
         assert site.first.run("rollback", "--yes") == 0, site.first.err
     assert leaders
     assert None not in leaders
