@@ -27,67 +27,44 @@ validation: {omitted_files: warn, absolute_links: warn, unrecognized_links: warn
 nav:
   - Overview: index.md
   - Start:
-      - A worked upgrade: example.md
-      - FAQ: faq.md
-      - Requirements: requirements.md
-      - Installation: install.md
-      - Adopting a zone: adopt.md
-      - Demo and new zones: start.md
-      - Platforms: platforms.md
-      - Podman hosts: podman.md
-      - KVM hosts: kvm.md
-      - Operating systems: images.md
-      - AWS: aws.md
+      - requirements.md
+      - install.md
+      - example.md
+      - failover.md
+      - rollback.md
   - Upgrade:
-      - Checklist: upgrade-day.md
-      - Without internet access: offline.md
-      - VMs, templates and services: workloads.md
-      - Inventory: inventory.md
-      - Cron jobs and timers: jobs.md
-      - Firewall: firewall.md
-      - Rolling upgrades: roll.md
-      - Schema upgrades: cut-over.md
-      - Rollback: rollback.md
-      - From a single front-end: single.md
-      - Federations: federation.md
-      - Hypervisors: hypervisors.md
-      - Stages: stages.md
-      - Running operations: operations.md
-      - OneGate, OneFlow and hooks: services.md
-      - Recovering operations: recovery.md
-      - Disks, images and edits: local-files.md
-      - Cloud checks: verify.md
+      - rollout.md
+      - checks.md
+      - inventory.md
+      - hypervisors.md
+      - single.md
+      - federation.md
+      - offline.md
+  - Platforms:
+      - podman.md
+      - platforms.md
+      - aws.md
   - Operate:
-      - Emergencies: emergencies.md
-      - Troubleshooting: troubleshooting.md
-      - The supervisor: supervisor.md
-      - Servers whose data differ: divergence.md
-      - Doctor and drift: health.md
-      - Day-two operations: day-two.md
-      - One run at a time: locking.md
-      - Configuration and hooks: configuration.md
-      - Secrets: secrets.md
-      - Staging clones: clones.md
-      - Backup and restore: backups.md
-      - Upgrading onebaton itself: upgrade-onebaton.md
-  - Automate:
-      - Reviewed plans: review.md
-      - CI/CD pipelines: pipelines.md
+      - emergencies.md
+      - recovery.md
+      - day-two.md
+      - configuration.md
+      - backups.md
+      - clones.md
+      - pipelines.md
   - Look up:
-      - Commands: commands.md
+      - commands.md
       - Settings: settings.md
-      - Errors: messages.md
-      - Accepting a loss: losses.md
-      - Support: support.md
-      - Figures: figures.md
-      - Guarantees and exit statuses: promises.md
-      - Fault tolerance: faults.md
-      - Glossary: glossary.md
-      - Release notes: CHANGELOG.md
+      - messages.md
+      - losses.md
+      - promises.md
+      - support.md
+      - figures.md
+      - glossary.md
+      - CHANGELOG.md
   - Develop:
-      - Contributing: CONTRIBUTING.md
-      - Security: SECURITY.md
-      - Architecture: architecture.md
-      - OpenNebula's behaviour: opennebula.md
-      - Tests: tests.md
-      - Acceptance tests: real-tests.md
+      - CONTRIBUTING.md
+      - SECURITY.md
+      - architecture.md
+      - opennebula.md
+      - tests.md

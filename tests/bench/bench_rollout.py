@@ -32,7 +32,7 @@ class RoomyLab(Lab):
 
 LAB = RoomyLab(ROOT / ".cache" / "bench-rollout", "brl", "10.201.17")
 WRITES_HZ = 20.0
-#: As docs/roll.md recommends.
+#: As docs/failover.md recommends.
 CLIENT_TIMEOUT_S = 10.0
 CUT = ("--version", LATEST, "--accept-loss", "document_pool")
 #: For a command in which the migrator may take most of the time.

@@ -16,7 +16,7 @@ def wait_for_virtual_ip(estate: Estate) -> None:
     """Until the leader alone has it, and clients reach it there.
 
     A server that led for a moment runs its hook too, for 10 s each time. It can be the last one to
-    announce the address, so the leader announces it again, as docs/troubleshooting.md advises.
+    announce the address, so the leader announces it again, as docs/emergencies.md advises.
     """
 
     def is_settled() -> bool:

@@ -211,7 +211,7 @@ class Sequence:
             self._switch_on(name)
         self._lost = ""
         self._let_users_work()
-        # It was elected before it had applied a server's deletion (docs/faults.md).
+        # It was elected before it had applied a server's deletion (docs/promises.md).
         if cluster.leader is not None and cluster.leader.servers.keys() - cluster.servers.keys():
             raise StuckError
 

@@ -35,3 +35,15 @@ def test_the_reference_of_the_settings_is_current(capsys) -> None:
 def test_each_kind_of_item_is_in_the_table_of_losses() -> None:
     listed = set(re.findall(r"`([a-z-]+):", (ROOT / "docs/losses.md").read_text()))
     assert {*_BAKED, *_OTHER_KINDS} <= listed
+
+
+def test_each_page_and_heading_that_the_code_names_exists() -> None:
+    missing = []
+    for path in (ROOT / "cli").rglob("*.*"):
+        if path.suffix not in (".py", ".sh", ".rb", ".toml"):
+            continue
+        for heading, name in re.findall(r'(?:"([^"\n]+)" in )?docs/([\w-]+\.md)', path.read_text()):
+            page = ROOT / "docs" / name
+            if not page.exists() or f"# {heading}" not in page.read_text():
+                missing.append((path.name, name, heading))
+    assert missing == []

@@ -115,7 +115,7 @@ def _notes(found: ForeignZone) -> Iterator[str]:
         if own.local_datastores:
             yield (
                 f"the files in {own.local_places} on the disk of {name} will be copied to the next "
-                "leader. Only shared storage keeps them if a node is lost (docs/local-files.md)"
+                "leader. Only shared storage keeps them if a node is lost (docs/failover.md)"
             )
     if facts is not None and facts.bound_objects:
         yield (

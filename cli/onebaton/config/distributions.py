@@ -19,7 +19,7 @@ _SYSTEM_IN_URL = re.compile(r"(?<=/)(Debian/\d\d|Ubuntu/\d\d\.\d\d)/?$", re.IGNO
 
 @dataclass(frozen=True, slots=True)
 class Distribution:
-    """The keys of a distribution's file; docs/images.md describes them."""
+    """The keys of a distribution's file; docs/architecture.md describes them."""
 
     name: str
     suite: str

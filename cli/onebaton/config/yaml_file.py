@@ -26,8 +26,8 @@ from onebaton.errors import ConfigError
 #: Where a value is in the file: keys, and positions in lists.
 Location = tuple[str | int, ...]
 
-#: Limits of a file (docs/start.md). An alias counts as all that it refers to. The file of `onebaton
-#: init --full` has 16 KiB, 5 levels and about 300 keys and values.
+#: Limits of a file (docs/configuration.md). An alias counts as all that it refers to. The file of
+#: `onebaton init --full` has 16 KiB, 5 levels and about 300 keys and values.
 MAX_KIB, MAX_DEPTH, MAX_NODES = 256, 32, 5000
 #: Entries of a list, which rules compare in pairs; characters of a key or a number.
 MAX_ENTRIES, MAX_WORD = 256, 256

@@ -1,7 +1,7 @@
 """Keeps a release's new defaults from changing the hardware of existing guests. No I/O.
 
 ``oned`` applies the defaults of ``vmm_exec_kvm.conf`` at each boot of each VM. These are the ones
-that releases have added. The trials of a rehearsal find any other (docs/workloads.md).
+that releases have added. The trials of a rehearsal find any other (docs/checks.md).
 """
 
 from collections.abc import Iterable, Iterator

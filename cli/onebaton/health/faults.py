@@ -52,7 +52,7 @@ class Precondition(Selector):
 @with_config(_NO_OTHER_KEYS)
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """A regression or an incompatible change. docs/health.md describes the keys."""
+    """A regression or an incompatible change. ``faults.toml`` describes the keys."""
 
     id: str
     first: str

@@ -246,7 +246,7 @@ def datastores(case: DoctorInputs) -> Iterator[Finding]:
             f"{name} holds disks or images on its own disk",
             f"files in {places[name]}, which onebaton copies to each next leader",
             "After an unplanned failover, run `onebaton recover`. To keep these files if the "
-            "machine is lost, move them to shared storage (docs/local-files.md).",
+            "machine is lost, move them to shared storage (docs/failover.md).",
             Verdict.WARNING,
         )
     yield seen(f"files on the own disk of {', '.join(places) or 'no machine'}")

@@ -70,7 +70,7 @@ class JobMover:
             if isinstance(answer, OnebatonError):
                 self.reporter.warn(
                     f"the cron jobs and timers of {host.name} were not stopped, and may run beside "
-                    f"those of {leader.name} (docs/jobs.md): {answer.message}"
+                    f"those of {leader.name} (docs/inventory.md): {answer.message}"
                 )
         if stopped := [host for host, answer in answers.items() if answer is True]:
             self.reporter.note(f"stopped the cron jobs and timers on {_name(stopped)}")

@@ -224,7 +224,7 @@ class Mover:
         if names := describe_paths(survey.usage, others):
             self.warn(
                 f"another version of {names} is set aside. `onebaton doctor` lists it: check "
-                "which one is right (docs/local-files.md)"
+                "which one is right (docs/recovery.md)"
             )
 
     def take_over(

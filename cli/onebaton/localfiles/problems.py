@@ -35,7 +35,7 @@ def list_findings(survey: Survey, set_aside: Sequence[SetAside]) -> Iterator[Fin
             f"a version of {version.owner} is set aside",
             str(version),
             "Check whether it has data that you need. Then give its name to `onebaton recover` "
-            "with --use-copy or --discard-copy (docs/local-files.md).",
+            "with --use-copy or --discard-copy (docs/recovery.md).",
             Verdict.WARNING,
         )
 

@@ -205,14 +205,14 @@ class RemovalGuard:
                 f"{name_some([*refused.values()], NAMED)}",
                 details=[*(f"{one}: {one.path}" for one in owners), *map(str, versions)],
                 resolution="If OpenNebula is transferring them, wait. Otherwise start the machine, "
-                "or save them from its disk (docs/local-files.md). To destroy it all the same, "
+                "or save them from its disk (docs/recovery.md). To destroy it all the same, "
                 f"add: {offer_losses(refused)}",
                 losses=[*refused],
             )
         if lost := [*owners, *(one.id for one in versions)]:
             self.mover.warn(
                 f"the only copy of {name_some(lost)} may have been on {', '.join(names)}. A podman "
-                "host keeps the files in the node's volume (docs/local-files.md)"
+                "host keeps the files in the node's volume (docs/recovery.md)"
             )
 
 

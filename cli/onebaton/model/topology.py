@@ -11,14 +11,14 @@ _STEPS = (
     "2. Take OpenNebula and its address out of the cluster manager, and enable opennebula.service "
     "on this machine. 3. Give this machine a local, unreplicated MariaDB with the database "
     "(`onedb backup`, `onedb restore`). Then adopt it: its successors can be three Raft servers "
-    "(docs/adopt.md)."
+    "(docs/single.md)."
 )
 _KINDS = {
     REMOTE: (
         "the database of {name} is not its local MariaDB",
         "its oned.conf names {detail}, where that does not listen",
         "Move the database to a MariaDB on each front-end (`onedb backup`, `onedb restore`), and "
-        'set DB/SERVER to "localhost". If front-ends share it, keep only one (docs/adopt.md).',
+        'set DB/SERVER to "localhost". If front-ends share it, keep only one (docs/single.md).',
     ),
     "name": (
         "{name} uses another database than database.name",

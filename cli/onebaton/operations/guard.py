@@ -67,7 +67,7 @@ class DowntimeGuard(OperationGuard):
         if awaited and self._stranded is None:
             found = self.operations.survey(leader)
             self._stranded = {op.key for op in found if op.origin in (Origin.FORMER, Origin.OLD)}
-            reason = drivers.obstacle or f"see docs/operations.md for {release} to {successor}"
+            reason = drivers.obstacle or f"see docs/failover.md for {release} to {successor}"
             self.reporter.note(f"{leader.host.name} cannot hand all operations over: {reason}")
         return name_some([op for op in awaited if op.key not in (self._stranded or ())], NAMED)
 

@@ -21,7 +21,7 @@ from onebaton.operations.model import (
 #: Transfer drivers that move a VM by moving its directory.
 _DIRECTORY_DRIVERS = frozenset({"ceph", "local", "qcow2", "shared", "ssh"})
 _NO_RULES = "Its security groups may be missing until it is migrated, or powered off and resumed"
-_REPAIR = 'see "Damage from an interrupted operation" in docs/troubleshooting.md'
+_REPAIR = 'see "Damage from an interrupted operation" in docs/recovery.md'
 
 
 def advise(vm: VmOperation, found: Mapping[Place, Inspection]) -> str:

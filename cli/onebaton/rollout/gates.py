@@ -285,7 +285,7 @@ def _listed_twice_finding(situation: Situation, member: Member) -> Finding:
             f"{situation.world.zone.id} {surplus}`."
         ) + warn_of_repeated_deletion(situation.desired.role)
     else:
-        remedy = 'See "A server is listed twice" in docs/locking.md.'
+        remedy = 'See "A server is listed twice" in docs/emergencies.md.'
     return Finding(
         "server-listed-twice",
         f"the zone lists {member.server.name} more than once",

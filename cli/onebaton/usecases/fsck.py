@@ -46,7 +46,7 @@ def _describe(context: Context, findings: Sequence[str]) -> Iterator[str]:
     if count := sum(subject_of(line) is not None for line in findings):
         yield f"to repair {count} of these: {context.options.command_line('fsck')} --repair"
     if others := len(findings) - count:
-        yield f"{others} of these cannot be repaired while the zone serves (docs/cut-over.md)"
+        yield f"{others} of these cannot be repaired while the zone serves (docs/rollout.md)"
 
 
 def _choose_node(context: Context) -> SshTarget:

@@ -22,7 +22,7 @@ from tests.real.on_files.using import list_set_aside, spread_logs
 
 pytestmark = pytest.mark.timeout(3600)
 
-MANUAL = Path(__file__).parents[3] / "docs/troubleshooting.md"
+MANUAL = Path(__file__).parents[3] / "docs/recovery.md"
 COLD, LIVE, MIGRATING = "snapshot-backup", "cbt-backup", "live-migrate"
 PROLOG_UNDEPLOY_FAILURE = ("3", "50")
 

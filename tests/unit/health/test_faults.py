@@ -2,7 +2,6 @@
 
 import re
 from functools import partial
-from pathlib import Path
 from xml.etree.ElementTree import Element
 
 import pytest
@@ -233,13 +232,6 @@ def test_an_entry_is_well_formed(fault):
             assert not re.fullmatch(pattern, ""), "oned writes empty elements for unset values"
             # A malformed path raises an error.
             assert {Element("A").find(path) for path in paths.split(" | ")} == {None}
-
-
-def test_the_manual_lists_each_fault_with_its_releases():
-    page = (Path(__file__).parents[3] / "docs/health.md").read_text()
-    for fault in list_faults():
-        result = "refusal" if fault.refuses else "warning" if fault.affects else "note"
-        assert f"| `{fault.id}` | {fault.first} | {fault.fixed or 'none'} | {result} |" in page
 
 
 ENTRY = """

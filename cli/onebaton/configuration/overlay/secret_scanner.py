@@ -1,4 +1,4 @@
-"""Decides whether a text may go into the repository or into a plan (docs/secrets.md).
+"""Decides whether a text may go into the repository or into a plan (docs/configuration.md).
 
 The zone's own secrets are matched exactly. Others are found by keywords, by the ways in which hooks
 log in, and by the detectors of ``detect-secrets``.

@@ -95,7 +95,7 @@ def describe_fallback(release: str, successor: str) -> str:
     if not is_known(release, successor):
         return (
             f"onebaton does not know OpenNebula {unseen}: the leader change waits for running "
-            "operations instead of handing them over (docs/operations.md)"
+            "operations instead of handing them over (docs/failover.md)"
         )
     if not unseen or _key(release) == _key(successor):
         return ""

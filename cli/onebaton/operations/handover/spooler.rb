@@ -1,4 +1,4 @@
-# Lets the drivers of oned outlive it, and writes their results to a directory (docs/operations.md).
+# Lets the drivers of oned outlive it, and writes their results to a directory (docs/architecture.md).
 # Arguments: that directory, this unit, the deadline factor, oned's process, the hook manager's and
 # its driver's (0 if there is none), and KIND:PID of each other driver.
 #

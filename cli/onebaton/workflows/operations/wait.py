@@ -81,7 +81,7 @@ class OperationWait(InterimStep):
                 f"the leader change would abort running operations: {running}",
                 details=[
                     "the leader has not changed",
-                    "an interruption can pause a guest or damage a disk: see docs/operations.md",
+                    "an interruption can pause a guest or damage a disk: see docs/failover.md",
                 ],
                 resolution=f"To wait again: {self.runner.resume_command}\n"
                 f"In an emergency, to accept that risk: {interrupting}",

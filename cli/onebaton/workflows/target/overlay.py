@@ -97,6 +97,6 @@ def fetch_overlay(context: Context, world: World, scanner: SecretScanner) -> Non
         context.reporter.note(advice)
     for name, entry in after.items():
         if scanner.holds_own_secret(entry.text):
-            warnings.append(f"{place / name} holds a secret of the zone: see docs/secrets.md")
+            warnings.append(f"{place / name} holds a secret of the zone: see docs/configuration.md")
     for warning in warnings:
         context.reporter.warn(warning)
