@@ -86,21 +86,22 @@ def test_users_have_views(site: GuestSite, before: dict):
     }
 
 
-def test_a_security_key_blocks_the_rollout(site: GuestSite, administrator: Administrator):
-    adopt_and_bake(administrator, LATEST)
-    refusal = administrator.onebaton("rollout", status=REFUSED).err
-    assert "fault:security-keys-ignored" in refusal
-    assert "keyholder" in refusal
-    site.call("user.delete", find_account(site, "user", "keyholder"))
-
-
 def test_the_rehearsal_names_what_changes(administrator: Administrator):
+    adopt_and_bake(administrator, LATEST)
     report = json.loads(administrator.onebaton("rehearse", "--json").out)
+    assert any("will be refused" in note and "keyholder" in note for note in report["notes"])
     rows = {row["id"]: row["evidence"] for row in report["workloads"]["effects"]}
     assert "disk-attach-image" in rows.pop("workload:web-view-helpdesk")
     # FireEdge of the old release has given them this view, although their group does not.
     assert {*rows} == {"workload:web-lose-user"}
     assert all(name in rows["workload:web-lose-user"] for name in ("ann", "bob"))
+
+
+def test_a_security_key_blocks_the_rollout(site: GuestSite, administrator: Administrator):
+    refusal = administrator.onebaton("rollout", status=REFUSED).err
+    assert "fault:security-keys-ignored" in refusal
+    assert "keyholder" in refusal
+    site.call("user.delete", find_account(site, "user", "keyholder"))
 
 
 def test_the_cut_over_keeps_the_views(site: GuestSite, administrator: Administrator, before: dict):
