@@ -4,18 +4,20 @@ import json
 
 import pytest
 from tests.real.administrator import REFUSED, Administrator
-from tests.real.on_files.site import MACHINE, SSH_SYSTEM
+from tests.real.on_files.site import SSH_SYSTEM
 from tests.real.on_files.using import adopt_and_bake
 from tests.real.packages import LATEST
 from tests.real.workloads.site import GuestSite
 
 pytestmark = pytest.mark.timeout(1800)
 
+SMALL = "CPU = 0.01\nMEMORY = 32"
+
 
 def test_both_are_reported(site: GuestSite, administrator: Administrator):
     site.create_vm("running", SSH_SYSTEM)
-    site.call_as_user("vm.allocate", f"NAME = waiting\n{MACHINE}", True)
-    site.call_as_user("template.allocate", f"NAME = small\n{MACHINE}")
+    site.call_as_user("vm.allocate", f"NAME = waiting\n{SMALL}", True)
+    site.call_as_user("template.allocate", f"NAME = small\n{SMALL}")
     site.estate.image_scripts += ("change_behaviour.sh",)
     adopt_and_bake(administrator, LATEST)
 
