@@ -1,6 +1,8 @@
 """A rollout's canary waits behind another user's VM, whose disk takes seven minutes to copy."""
 
+import contextlib
 import time
+from http.client import HTTPException
 
 import pytest
 from tests.e2e.running import wait_until
@@ -32,7 +34,9 @@ def test_the_rollout_passes(site: GuestSite, administrator: Administrator):
     estate.own_address = ""  # the clients move
 
     with administrator.running("rollout") as rollout:
-        wait_until("the cut", lambda: serves_latest(site), timeout_s=COMMAND_TIMEOUT_S)
+        wait_until(
+            "the cut", lambda: serves_latest(site), timeout_s=COMMAND_TIMEOUT_S, interval_s=1
+        )
         # Seven VMs fill the scheduler's window, so it places them before the canary exists.
         site.call("vm.action", "release", slow)
         for _ in range(6):
@@ -48,4 +52,6 @@ def test_the_rollout_passes(site: GuestSite, administrator: Administrator):
 
 
 def serves_latest(site: GuestSite) -> bool:
-    return bool(site.estate.vip_holders()) and site.call("system.version") == LATEST
+    with contextlib.suppress(AssertionError, OSError, HTTPException):  # during the cut
+        return bool(site.estate.vip_holders()) and site.call("system.version") == LATEST
+    return False
