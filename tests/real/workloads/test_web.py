@@ -92,6 +92,7 @@ def test_the_rehearsal_names_what_changes(administrator: Administrator):
     assert any("will be refused" in note and "keyholder" in note for note in report["notes"])
     rows = {row["id"]: row["evidence"] for row in report["workloads"]["effects"]}
     assert "disk-attach-image" in rows.pop("workload:web-view-helpdesk")
+    assert rows.pop("workload:web-view-support")  # every cloud of the lab with FireEdge has it
     # FireEdge of the old release has given them this view, although their group does not.
     assert {*rows} == {"workload:web-lose-user"}
     assert all(name in rows["workload:web-lose-user"] for name in ("ann", "bob"))
