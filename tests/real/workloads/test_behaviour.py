@@ -12,9 +12,12 @@ from tests.real.workloads.site import GuestSite
 pytestmark = pytest.mark.timeout(1800)
 
 SMALL = "CPU = 0.01\nMEMORY = 32"
+#: The lab's operator has chosen the policy that the image gets here.
+RESTORE_DEFAULT = "sed -i '/^DEFAULT_SCHED/,/]/s/POLICY = 0/POLICY = 1/' /etc/one/sched.conf"
 
 
 def test_both_are_reported(site: GuestSite, administrator: Administrator):
+    site.estate.sh(site.estate.leader(), RESTORE_DEFAULT)
     site.create_vm("running", SSH_SYSTEM)
     site.call_as_user("vm.allocate", f"NAME = waiting\n{SMALL}", True)
     site.call_as_user("template.allocate", f"NAME = small\n{SMALL}")
