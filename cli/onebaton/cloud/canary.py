@@ -20,6 +20,8 @@ _ACTIVE, _PENDING = 3, "1"
 _TURNS, _WAITS = 12, 16
 #: How often a pending canary looks for VMs that hold the scheduler up.
 _LOOK_S = 15.0
+#: The scheduler gives each host one VM in a round. 6.10 names that among several possible reasons.
+_OUTRANKED, _PERHAPS_OUTRANKED = "Dispatch limit reached on hosts", "dispatch limit reached"
 #: Of ``one.vm.recover``.
 _DELETE = 3
 #: Filters of pools: objects of all users, or of the caller; then the whole range of ids.
@@ -62,10 +64,13 @@ class Canary:
         def poll() -> bool | Pending:
             nonlocal look_at, others
             info = self._read("vm.info", vm)
-            if info.findtext("STATE") != _PENDING or info.findtext("USER_TEMPLATE/SCHED_MESSAGE"):
+            reason = info.findtext("USER_TEMPLATE/SCHED_MESSAGE", "")
+            is_unplaceable = bool(reason) and _PERHAPS_OUTRANKED not in reason.lower()
+            if info.findtext("STATE") != _PENDING or is_unplaceable:
                 return True
             if self.ctx.clock.monotonic() >= look_at:
-                if not (others := name_some(self._list_starting(), 3)):
+                pending = "other pending VMs" if _OUTRANKED in reason else ""
+                if not (others := name_some(self._list_starting(), 3) or pending):
                     return True
                 look_at = self.ctx.clock.monotonic() + _LOOK_S
             return Pending(f"waiting for {others}")

@@ -14,7 +14,8 @@ from onebaton.errors import StepFailedError
 
 VM = (
     "<VM><STATE>{}</STATE><LCM_STATE>{}</LCM_STATE><HISTORY_RECORDS><HISTORY><HID>4</HID>"
-    "<DS_ID>101</DS_ID></HISTORY></HISTORY_RECORDS></VM>"
+    "<DS_ID>101</DS_ID></HISTORY></HISTORY_RECORDS>"
+    "<USER_TEMPLATE><SCHED_MESSAGE>{reason}</SCHED_MESSAGE></USER_TEMPLATE></VM>"
 )
 POOLS = {"templatepool.info": "<P><T><ID>2</ID><NAME>small</NAME></T></P>", "vmpool.info": "<P/>"}
 
@@ -28,7 +29,7 @@ def test_the_scheduler_places_it_and_it_is_resumed_in_that_place():
 
     def read_xml(_endpoint, method, *_values):
         states = (RUNNING, UNDEPLOYED, RUNNING, DONE)
-        return ET.fromstring(POOLS.get(method) or VM.format(*states[len(calls) - 1]))
+        return ET.fromstring(POOLS.get(method) or VM.format(*states[len(calls) - 1], reason=""))
 
     ctx = SimpleNamespace(
         clock=VirtualClock(), wait_for=lambda _what, poll, **_: reached.append(poll())
@@ -46,13 +47,9 @@ def test_the_scheduler_places_it_and_it_is_resumed_in_that_place():
 class BusyCloud:
     """The canary is pending until ``placed_s``. Another VM's disk is copied until ``copied_s``."""
 
-    def __init__(self, placed_s: float, copied_s: float) -> None:
-        self.placed_s, self.copied_s, self.clock, self.actions = (
-            placed_s,
-            copied_s,
-            VirtualClock(),
-            0,
-        )
+    def __init__(self, placed_s: float, copied_s: float, reason: str = "") -> None:
+        self.placed_s, self.copied_s, self.reason = placed_s, copied_s, reason
+        self.clock, self.actions = VirtualClock(), 0
         self.began = self.clock.monotonic()
 
     def request(self, _endpoint, method, *_values):
@@ -65,9 +62,8 @@ class BusyCloud:
             state = 1 if seconds < self.copied_s else 3
             return ET.fromstring(f"<P><VM><ID>4</ID><LCM_STATE>{state}</LCM_STATE></VM></P>")
         first = RUNNING if seconds >= self.placed_s else (1, 0)
-        return ET.fromstring(
-            POOLS.get(method) or VM.format(*(first, UNDEPLOYED, RUNNING, DONE)[self.actions])
-        )
+        states = (first, UNDEPLOYED, RUNNING, DONE)[self.actions]
+        return ET.fromstring(POOLS.get(method) or VM.format(*states, reason=self.reason))
 
     def run_canary(self) -> None:
         def wait(what, poll, **limits):
@@ -90,3 +86,22 @@ def test_the_time_behind_another_vm_does_not_count(placed_s, copied_s):
 def test_a_canary_that_is_never_placed_fails_with_the_cause(copied_s, message):
     with pytest.raises(StepFailedError, match=message):
         BusyCloud(math.inf, copied_s).run_canary()
+
+
+@pytest.mark.parametrize(
+    ("copied_s", "reason"),
+    [
+        (0, "[HOST] Dispatch limit reached on hosts: 0,1"),
+        (420, "[HOST] Dispatch limit reached on hosts: 0,1"),
+        (420, "Not enough capacity in Host or System DS, dispatch limit reached, or limit of"),
+    ],
+)
+def test_the_time_behind_other_pending_vms_does_not_count(copied_s, reason):
+    cloud = BusyCloud(600, copied_s, reason)
+    cloud.run_canary()
+    assert cloud.actions == 3
+
+
+def test_a_canary_that_fits_nowhere_does_not_wait_for_others():
+    with pytest.raises(StepFailedError, match=r"timed out after 300 s: PENDING .* MEMORY"):
+        BusyCloud(math.inf, math.inf, "[HOST] Not enough MEMORY on hosts: 0,1").run_canary()
