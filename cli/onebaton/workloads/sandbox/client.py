@@ -79,19 +79,21 @@ class Client(Cloud):
         return self._request("read", path)
 
     def call(self, method: str, *arguments: object, user: str = "") -> Any:  # noqa: ANN401 - by method
-        body = encode(f"one.{method}", (self._session(user), *arguments)).decode()
-        response = self._send(self._place.port, "POST /RPC2", body, "Content-Type: text/xml")
+        response = self._post(f"one.{method}", self._session(user), *arguments)
         try:
             return decode(response_body(response))[1]
         except FailedCallError as failure:
             raise TrialError(failure.text, failure.code) from None
 
     def list_methods(self) -> set[str]:
-        body = encode("system.listMethods", ()).decode()
-        response = self._send(self._place.port, "POST /RPC2", body, "Content-Type: text/xml")
+        response = self._post("system.listMethods")
         if not (methods := {*re.findall(r">one\.([\w.]+)<", response)}):
             raise StepFailedError(f"the {self._place.name} release does not list its methods")
         return methods
+
+    def _post(self, method: str, *arguments: object) -> str:
+        body = encode(method, arguments).decode()
+        return self._send(self._place.port, "POST /RPC2", body, "Content-Type: text/xml")
 
     @contextlib.contextmanager
     def scheduling(self) -> Iterator[None]:

@@ -9,7 +9,7 @@ UPDATE vm_pool SET lcm_state = 3, body = REGEXP_REPLACE(body, '<LCM_STATE>\\d+<'
 -- The scheduler is to move no VM, and has not yet given a reason for any.
 UPDATE vm_pool SET body = REGEXP_REPLACE(REPLACE(body, '<RESCHED>1<', '<RESCHED>0<'),
   '(?s)<(SCHED_MESSAGE|ERROR)>.*?</\\1>', '');
--- So do a service and its roles. They neither scale by themselves, nor wait after they were scaled.
+-- A service and its roles count as running. They neither scale by themselves, nor wait afterwards.
 UPDATE document_pool SET body = REGEXP_REPLACE(
   REGEXP_REPLACE(body, '(?-i)"state"\\W+\\d+', CONCAT('"state":', 2)),
   '"(elasticity_policies|scheduled_policies|cooldown)"', '"idle_\\1"')

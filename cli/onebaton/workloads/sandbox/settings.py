@@ -2,7 +2,7 @@
 
 import hashlib
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
 from onebaton import shell
@@ -75,7 +75,7 @@ def digest_settings(*machines: Files) -> str:
     digest = hashlib.sha256()
     for files in machines:
         for name, file in sorted(files.items()):
-            text = _remove_own_statements(file.text) if name == ONED_CONF else file.text
+            text = _remove_statements(file.text, _REPLACED) if name == ONED_CONF else file.text
             digest.update(repr((name, text.split())).encode("utf-8", "surrogateescape"))
     return digest.hexdigest()
 
@@ -125,13 +125,12 @@ def _make_sched_conf(text: str, place: Place) -> str:
 
 
 def _replace_statements(text: str, settings: Mapping[str, str]) -> str:
-    for name in settings:
-        text = oned_conf.without(text, name)
-    return text + "".join(f"\n{name} = {value}" for name, value in settings.items()) + "\n"
+    added = "".join(f"\n{name} = {value}" for name, value in settings.items())
+    return f"{_remove_statements(text, settings)}{added}\n"
 
 
-def _remove_own_statements(text: str) -> str:
-    for name in _REPLACED:
+def _remove_statements(text: str, names: Iterable[str]) -> str:
+    for name in names:
         text = oned_conf.without(text, name)
     return text
 
@@ -145,7 +144,7 @@ def _make_oned_conf(text: str, place: Place, login: Login) -> str:
     mode = "MASTER" if login.is_federated else "STANDALONE"
     federation = {"MODE": mode, "ZONE_ID": str(login.zone_id), "SERVER_ID": "-1", "MASTER_ONED": ""}
     statements = (
-        *_simulate_drivers(_replace_statements(_remove_own_statements(text), _SCHEDULING)),
+        *_simulate_drivers(_replace_statements(_remove_statements(text, _REPLACED), _SCHEDULING)),
         oned_conf.format_list("DB", database),
         oned_conf.format_list("FEDERATION", federation),
         'LOG = [ SYSTEM = "file", DEBUG_LEVEL = 0 ]',
