@@ -7,12 +7,14 @@ import signal
 
 import pytest
 from tests.fakes.desired import desired
+from tests.fakes.hypervisors import FakeHypervisors
 from tests.fakes.simulated.cluster import let_happen
 from tests.fakes.simulated.commands import Commands, commands, simulate
 from tests.fakes.simulated.hosts import SimulatedHosts
 from tests.fakes.simulated.tool import running_zone
 
 from onebaton.hypervisors.model import Inspection
+from onebaton.model.zone import Hypervisor
 
 PLAN, UPGRADE = "hypervisors plan", "hypervisors upgrade"
 ALERT = "1 hypervisor cannot run the drivers of 6.10.5"
@@ -95,11 +97,14 @@ def test_the_doctor_runs_the_pre_flight(zone, hosts):
     assert blocking == ["hypervisor-upgrade"]
 
 
-def test_without_the_setting_the_run_ends_with_the_warning(zone, hosts):
+def test_without_the_setting_the_run_ends_with_the_warning(zone, hosts, monkeypatch):
+    outdated = [Hypervisor(1, "kvm1", "6.8.0")]
+    monkeypatch.setattr(FakeHypervisors, "outdated", lambda *_, **__: outdated)
     zone.edit("hypervisors: {upgrade: true}\n", "")
     hosts.hosts[1].packages = "6.8.0"
     assert zone.run("rollout") == 0, zone.err
     assert ALERT in zone.out.splitlines()[-1]
+    assert "--force" not in zone.out, "a sync would break that host"
     assert zone.run("report last", "--format", "md") == 0
     assert ALERT in zone.out.splitlines()[0].replace("\\", "")
     for command in ("status", "doctor", "verify"):

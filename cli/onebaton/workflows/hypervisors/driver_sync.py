@@ -27,6 +27,9 @@ def follow_up_drivers(change: Change, *, every: bool = False) -> tuple[Outcome, 
     except KeyboardInterrupt:
         return "interrupted", ("the hypervisors were not examined",)
     hypervisors = context.hypervisors
+    if not settings.sync and remaining and change.alert:
+        # A sync would break these hosts, so only their upgrade is advised.
+        return "done", remaining
     if not settings.sync:
         return "done", (*remaining, *report_outdated(ctx, hypervisors, every=every))
     outcome, notes = update_drivers(ctx, hypervisors, settings, change.recorder, every=every)
