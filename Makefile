@@ -140,14 +140,12 @@ SUMMARY = /^(FAILED|ERROR) tests/ { print } \
     END { print n["passed"] + 0 " passed, " n["failed"] + n["error"] + n["errors"] " failed" }
 summarize = awk '$(SUMMARY)' $(PARTS)/*; test ! -e $(PARTS)/failed
 
-# The unit tests use the time in which the others wait. They have the lowest priority, because a
-# zone's elections depend on timing.
+# The zone has the machine to itself: its elections depend on timing.
 test: setup lint ## Lint; unit, simulation, database and node tests; a roll, a cut-over, a rollback and two faults
 	@rm -rf $(PARTS) && mkdir -p $(PARTS)
-	@{ nice -n 19 $(call part,unit,tests/simulation tests/database tests/unit -n 2 $(USUAL)); } > /dev/null & \
-	    $(call part,nodes,$(NODE_TESTS) -n 3 $(USUAL)); \
-	    $(call part,zone,$(MAIN_PATH) $(USUAL)); \
-	    wait; cat $(PARTS)/unit
+	@$(call part,unit,tests/simulation tests/database tests/unit -n 2 $(USUAL))
+	@$(call part,nodes,$(NODE_TESTS) -n 3 $(USUAL))
+	@$(call part,zone,$(MAIN_PATH) $(USUAL))
 	@$(summarize)
 
 # On two cores, a third zone would slow all of them down.
