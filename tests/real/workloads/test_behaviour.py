@@ -21,6 +21,8 @@ def test_both_are_reported(site: GuestSite, administrator: Administrator):
     site.create_vm("running", SSH_SYSTEM)
     site.call_as_user("vm.allocate", f"NAME = waiting\n{SMALL}", True)
     site.call_as_user("template.allocate", f"NAME = small\n{SMALL}")
+    parts = "DISK = [ IMAGE = ssh-base ]\nNIC = [ NETWORK = private ]"
+    site.call("template.allocate", f"NAME = with-disk\n{SMALL}\n{parts}")
     site.estate.image_scripts += ("change_behaviour.sh",)
     adopt_and_bake(administrator, LATEST)
 
