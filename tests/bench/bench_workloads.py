@@ -24,7 +24,7 @@ from tests.bench.bench_single import find_packages_or_skip, say
 from tests.e2e.lab import ROOT
 from tests.real.administrator import COMMAND_TIMEOUT_S, Administrator
 from tests.real.lab import LOGS, open_estate
-from tests.real.on_files.site import MACHINE, FileEstate, FileSite, build_file_site
+from tests.real.on_files.site import DISK_AND_NIC, MACHINE, FileEstate, FileSite, build_file_site
 from tests.real.on_files.using import adopt_as_hosts
 from tests.real.packages import LATEST
 
@@ -43,7 +43,7 @@ def fill(site: FileSite, options: argparse.Namespace) -> None:
     for address in site.list_servers():
         site.estate.sh(address, f"mariadb opennebula -e {statement}")
     for number in range(len(site.list("template")), options.templates):
-        parts = f"DISK = [ IMAGE = ssh-base ]\nNIC = [ NETWORK = private ]\nKIND = {number}"
+        parts = f"{DISK_AND_NIC}KIND = {number}"
         site.call("template.allocate", f"NAME = kind-{number}\n{MACHINE}\n{parts}")
 
 

@@ -29,6 +29,11 @@ GRAPHICS = [ TYPE = VNC, LISTEN = 0.0.0.0 ]
 MEMORY = 32
 FEATURES = [ VIRTIO_SCSI_QUEUES = 1 ]
 RAW = [ TYPE = kvm, VALIDATE = no, DATA = "<qemu:commandline>{_NO_TIMER}</qemu:commandline>" ]"""
+#: Without the requirement, the scheduler may choose a datastore that cannot take this disk.
+DISK_AND_NIC = f"""DISK = [ IMAGE = ssh-base ]
+NIC = [ NETWORK = private ]
+SCHED_DS_REQUIREMENTS = "ID = {SSH_SYSTEM}"
+"""
 #: Its bridge has no uplink.
 NETWORK = """
 NAME = private

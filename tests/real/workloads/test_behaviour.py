@@ -4,7 +4,7 @@ import json
 
 import pytest
 from tests.real.administrator import REFUSED, Administrator
-from tests.real.on_files.site import SSH_SYSTEM
+from tests.real.on_files.site import DISK_AND_NIC, SSH_SYSTEM
 from tests.real.on_files.using import adopt_and_bake
 from tests.real.packages import LATEST
 from tests.real.workloads.site import GuestSite
@@ -21,14 +21,13 @@ def test_both_are_reported(site: GuestSite, administrator: Administrator):
     site.create_vm("running", SSH_SYSTEM)
     site.call_as_user("vm.allocate", f"NAME = waiting\n{SMALL}", True)
     site.call_as_user("template.allocate", f"NAME = small\n{SMALL}")
-    parts = "DISK = [ IMAGE = ssh-base ]\nNIC = [ NETWORK = private ]"
-    site.call("template.allocate", f"NAME = with-disk\n{SMALL}\n{parts}")
+    site.call("template.allocate", f"NAME = with-disk\n{SMALL}\n{DISK_AND_NIC}")
     site.estate.image_scripts += ("change_behaviour.sh",)
     adopt_and_bake(administrator, LATEST)
 
     report = json.loads(administrator.onebaton("rehearse", "--json", status=REFUSED).out)
 
     rows = {row["id"].removeprefix("workload:"): row for row in report["workloads"]["effects"]}
-    assert all(name in rows["placement"]["evidence"] for name in ("small", "waiting"))
+    assert rows["placement"]["what"].startswith("3 VM templates and 1 VM would be placed elsewhere")
     assert {*rows} == {"placement", "one.cluster.adddatastore", "one.cluster.deldatastore"}
     assert report["workloads"]["not_covered"] == []
