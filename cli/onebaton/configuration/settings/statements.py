@@ -40,7 +40,7 @@ class Statements(Syntax):
         return found
 
     def write(self, text: str, key: Key, value: str | None) -> str:
-        """Set or remove one value. If its statement has to be written anew, duplicates go too."""
+        """Set or remove one value. Rewriting a statement also removes its duplicates."""
         own = [one for one in self._parse(text) if _identify(one) == key.statement]
         places = _find_places(own[0]) if own else {}
         if key in places and value is not None:

@@ -1,7 +1,7 @@
 """Applies the changes between two versions of a file to a third one. No I/O.
 
 Files in the grammar of ``oned.conf`` are merged by statement, and all others by line. Both keep the
-operator's own text, which a merge of single settings would have to write anew.
+operator's own text, which a merge of single settings would have to rewrite.
 """
 
 from collections import Counter
