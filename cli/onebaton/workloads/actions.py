@@ -11,7 +11,7 @@ from xml.etree.ElementTree import Element
 
 from onebaton.workloads import services
 from onebaton.workloads.differences import list_differences
-from onebaton.workloads.machines import boot, polling, terminate
+from onebaton.workloads.machines import boot, deploy, polling, terminate
 from onebaton.workloads.model import (
     NETWORK_TEMPLATE,
     POOLS,
@@ -46,19 +46,22 @@ def _boot(cloud: Cloud, sample: Sample) -> Iterator[Element]:
     yield from boot(cloud, sample.id, sample.owner)
 
 
-def instantiate_vm(cloud: Cloud, sample: Sample, *, is_held: bool) -> int:
-    """Create a VM from a template, and return its id."""
+def instantiate_vm(cloud: Cloud, sample: Sample) -> int:
+    """Create a VM on hold from a template, and return its id."""
     owner = sample.owner
     if cloud.read("template", sample.id).findtext("TEMPLATE/VROUTER", "").upper() != "YES":
-        vm_id = cloud.call("template.instantiate", sample.id, "", is_held, "", False, user=owner)
+        vm_id = cloud.call("template.instantiate", sample.id, "", True, "", False, user=owner)
         return int(vm_id)
     router = cloud.call("vrouter.allocate", "NAME = onebaton-trial", user=owner)
-    cloud.call("vrouter.instantiate", router, 1, sample.id, "", is_held, "", user=owner)
+    cloud.call("vrouter.instantiate", router, 1, sample.id, "", True, "", user=owner)
     return int(cloud.read("vrouter", router).findtext("VMS/ID", "-1"))
 
 
 def _instantiate_vm(cloud: Cloud, sample: Sample) -> Iterator[Element]:
-    yield from boot(cloud, instantiate_vm(cloud, sample, is_held=False), sample.owner)
+    """The VM is deployed from hold: a pending one would cost a round of the scheduler."""
+    vm_id = instantiate_vm(cloud, sample)
+    deploy(cloud, cloud.read("vm", vm_id))
+    yield from boot(cloud, vm_id, sample.owner)
 
 
 def _instantiate_network(cloud: Cloud, sample: Sample) -> Iterator[Element]:

@@ -60,13 +60,13 @@ def boot(cloud: Cloud, vm_id: int, owner: str) -> list[Element]:
             break
         acted_in.add((state, sequence))
         if state == "PENDING":
-            _deploy(cloud, vm)
+            deploy(cloud, vm)
         else:
             cloud.call("vm.action", _TOWARDS_BOOT[state], vm_id, user=owner)
     raise TrialError(vm.findtext("USER_TEMPLATE/ERROR") or f"the VM stays in the state {state}")
 
 
-def _deploy(cloud: Cloud, vm: Element) -> None:
+def deploy(cloud: Cloud, vm: Element) -> None:
     """Take the scheduler's place, and choose the same host in both releases."""
     required = vm.findtext("TEMPLATE/AUTOMATIC_REQUIREMENTS", "")
     clusters = re.findall(r"CLUSTER_ID = (\d+)", required)

@@ -42,17 +42,17 @@ def hold_pending(cloud: Cloud) -> None:
 
 def _place_one(cloud: Cloud, sample: Sample) -> Iterator[Element]:
     with _undoing(cloud):
-        vm_id = sample.id if sample.pool == VM else instantiate_vm(cloud, sample, is_held=True)
+        vm_id = sample.id if sample.pool == VM else instantiate_vm(cloud, sample)
         yield _place(cloud, vm_id)
 
 
 def _place_series(cloud: Cloud, sample: Sample) -> Iterator[Element]:
     """Place several VMs. Only the first has to fit into the hosts and its owner's quotas."""
     with _undoing(cloud):
-        yield _place(cloud, instantiate_vm(cloud, sample, is_held=True))
+        yield _place(cloud, instantiate_vm(cloud, sample))
         with contextlib.suppress(TrialError):
             for _ in range(1, SERIES):
-                yield _place(cloud, instantiate_vm(cloud, sample, is_held=True))
+                yield _place(cloud, instantiate_vm(cloud, sample))
 
 
 @contextlib.contextmanager
