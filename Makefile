@@ -141,10 +141,9 @@ SUMMARY = /^(FAILED|ERROR) tests/ { print } \
 summarize = awk '$(SUMMARY)' $(PARTS)/*; test ! -e $(PARTS)/failed
 
 # The zone has the machine to itself: its elections depend on timing.
-test: setup lint ## Lint; unit, simulation, database and node tests; a roll, a cut-over, a rollback and two faults
+test: setup lint ## Lint; unit, simulation and database tests; a roll, a cut-over, a rollback and two faults
 	@rm -rf $(PARTS) && mkdir -p $(PARTS)
 	@$(call part,unit,tests/simulation tests/database tests/unit -n 2 $(USUAL))
-	@$(call part,nodes,$(NODE_TESTS) -n 3 $(USUAL))
 	@$(call part,zone,$(MAIN_PATH) $(USUAL))
 	@$(summarize)
 
@@ -153,7 +152,7 @@ test-zones: setup ## Test the other commands on whole zones: adopt, clone, resto
 	@$(BIN)/pytest tests/e2e --ignore=$(MAIN_PATH) -n 2 $(USUAL)
 
 # These spend half of their time waiting, so three run at once.
-test-nodes: setup ## Run one part of `make test`: the scripts on nodes and hypervisors, and the zone's API
+test-nodes: setup ## Test the scripts on nodes and hypervisors, and the zone's API
 	@$(BIN)/pytest $(NODE_TESTS) -n 3 $(USUAL)
 
 test-platforms: setup ## Test Packer, Terraform and S3 with podman, libvirt and a mock of AWS
