@@ -202,7 +202,10 @@ def test_the_adopted_zone_is_rolled(old: ForeignZone):
         second.stop()
     assert rolled.status == 0, rolled.err
     first_line = run(lab.command("report", "last", "--format", "md")).out.partition("\n")[0]
-    assert first_line.startswith(f"# {OLD} → {NEW}, one election, write downtime ")
+    # It resumes the runs that were stopped above, so it does not count the elections itself.
+    assert first_line.startswith(f"# {OLD} → {NEW}, write downtime ")
+    samples = json.loads(run(lab.command("report", "last", "--format", "json")).out)["samples"]
+    assert samples[-1]["term"] == samples[0]["term"] + 1
     assert " s, no acknowledged write lost, 2 ports answer, no VM was tried" in first_line
     wait_whole(lab)
     assert lab.problems(traffic, generation="a", version=NEW) == []
@@ -248,10 +251,12 @@ def test_verify_does_not_wait_for_a_host_in_error(old: ForeignZone):
     lab, error = old.lab, "<TEMPLATE><ERROR><![CDATA[probe failed]]></ERROR></TEMPLATE></HOST>"
     update = """mariadb opennebula -e "UPDATE host_pool
         SET state = {}, body = REPLACE(body, '{}', '{}')" """
-    lab.sh(lab.leader(), update.format(3, "</HOST>", error))
+    for address in lab.addresses("a"):
+        lab.sh(address, update.format(3, "</HOST>", error))
     patient = lab.variant("patient", ("timeout_s: 30", "timeout_s: 3600"))
     failed = run(lab.command("verify", config=patient))
-    lab.sh(lab.leader(), update.format(0, error, "</HOST>"))
+    for address in lab.addresses("a"):
+        lab.sh(address, update.format(0, error, "</HOST>"))
     assert failed.status == FAILED
     assert "its state is ERROR: probe failed" in in_one_line(failed)
 
