@@ -6,8 +6,9 @@ require 'net/http'
 require 'securerandom'
 require 'zlib'
 
+IN_SANDBOX = ARGV.include?('--sandbox')
 # Clients, such as OneFlow, expect to see the states on the way.
-LATENCY_S = ARGV.include?('--at-once') ? 0 : 0.5
+LATENCY_S = IN_SANDBOX ? 0 : 0.5
 # For a host or a datastore that production has never measured.
 NEW_HOST = "HYPERVISOR=kvm\nTOTALCPU=3200\nTOTALMEMORY=134217728\n" \
            "DS_LOCATION_TOTAL_MB=1048576\nDS_LOCATION_FREE_MB=1048576\nDS_LOCATION_USED_MB=0".freeze
@@ -51,7 +52,7 @@ def act_on_vm(action, id, xml)
   case action
   when 'DEPLOY'
     # What the guest would tell OneGate, and a service may wait for.
-    reports = LATENCY_S.positive? && field(xml, 'REPORT_READY').casecmp?('yes')
+    reports = !IN_SANDBOX && field(xml, 'REPORT_READY').casecmp?('yes')
     Thread.new { sleep 3; call('vm.update', id, 'READY=YES', 1) } if reports
     SecureRandom.uuid
   when 'SNAPSHOTCREATE' then "snap-#{SecureRandom.hex(4)}"
@@ -102,6 +103,9 @@ end
 $stdin.each_line do |line|
   # A request may have a status, which is a hyphen.
   action, id, *rest = line.split - ['-']
+  # oned asks by a timer, and the answer would change a datastore during some trial.
+  next if IN_SANDBOX && action == 'MONITOR'
+
   case action
   when 'INIT' then $stdout.write("INIT SUCCESS - -\n")
   when 'FINALIZE' then break

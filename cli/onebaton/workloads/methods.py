@@ -27,6 +27,8 @@ from onebaton.workloads.model import POOLS, Cloud, RowKey, Sample, TrialError
 IDS_PER_CALL, CANDIDATES = 100, 20
 #: A difference counts only if it shows again when both releases are given more time.
 QUIET_S, PATIENT_S = 0.02, 0.5
+#: A timer of ``oned``, such as a scheduled action, can disturb one attempt in each release.
+REPETITIONS = 2
 #: Many methods refuse these: oneadmin and its group, files and backups, routers' templates, and
 #: VMs with incremental backups.
 _SPECIAL = {
@@ -116,7 +118,9 @@ class MethodTrials:
         old, new = call_both(user, QUIET_S)
         if old.refusal is not None and user:
             old, new = call_both(user := "", QUIET_S)
-        if self._explain(call, old, new) is not None:
+        for _ in range(REPETITIONS):
+            if self._explain(call, old, new) is None:
+                break
             old, new = call_both(user, PATIENT_S)
         if isinstance(old.refusal, NoResultError):
             self.not_covered.append(f"one.{call.name} on the old release: {old.refusal}")

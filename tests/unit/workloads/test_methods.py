@@ -107,9 +107,11 @@ def test_what_only_the_new_release_knows_breaks_no_client(changes):
     assert compare(Release(lambda _: changes)).effects == []
 
 
-def test_a_difference_that_does_not_recur_is_not_reported():
-    answers = iter([{}, {OWN: RENAMED}])
-    assert compare(Release(lambda _: next(answers))).effects == []
+def test_a_timer_that_disturbs_each_release_once_is_not_reported():
+    usual = {OWN: RENAMED}
+    disturbed = {**usual, OTHER: Change("<I><SIZE>0</SIZE></I>", "<I><SIZE>1</SIZE></I>")}
+    new, old = iter([disturbed, usual, usual]), iter([usual, disturbed, usual])
+    assert compare(Release(lambda _: next(new)), Release(lambda _: next(old))).effects == []
 
 
 def test_no_method_of_the_old_release_is_forgotten():

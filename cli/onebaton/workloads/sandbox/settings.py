@@ -166,7 +166,7 @@ def _simulate_drivers(text: str) -> Iterator[str]:
         if statement.name == "SCHED_MAD" and _places_by_rank(statement):
             program = "scheduler"
         attributes["EXECUTABLE"] = f"/{_DRIVERS}/{program}"
-        attributes["ARGUMENTS"] = "--at-once"
+        attributes["ARGUMENTS"] = "--sandbox"
         yield oned_conf.format_list(statement.name, attributes)
 
 
