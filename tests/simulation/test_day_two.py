@@ -5,6 +5,7 @@ import re
 from dataclasses import replace
 
 import pytest
+from tests.fakes.configurations import FakeConfigurations
 from tests.fakes.danger import DiedError
 from tests.fakes.desired import desired
 from tests.fakes.simulated import cutover
@@ -105,6 +106,18 @@ def test_the_review_shows_a_file_and_covers_it(zone: Commands):
     assert ("02:4e" in zone.out, "hunter2" in zone.out + json.dumps(plan)) == (True, False)
     write_oned_conf(zone, "MAC_PREFIX = 02:4f\n")
     zone.refused("rollout", "--plan", str(zone.plan), naming="configuration.files")
+
+
+def test_drift_shows_the_changed_values_but_no_secret(zone: Commands, monkeypatch):
+    monkeypatch.setattr("onebaton.usecases.drift.Configurations", lambda *_: FakeConfigurations({}))
+    zone.edit(PODMAN, MORE_MEMORY)
+    write_oned_conf(zone, "MAC_PREFIX = 02:4e\nPASSWD = hunter2\n")
+    assert zone.run("drift", "--json") == 3, zone.err
+    rows = json.loads(zone.out)["rows"]
+    assert [row["expected"] for row in rows if row["area"] == "repository"] == [
+        "platform.memory_mib: 8192",
+        "/etc/one/oned.conf: MAC_PREFIX = 02:4e, (a line that may hold a secret)",
+    ]
 
 
 def test_a_syntax_error_blocks_the_rollout_but_no_repair(zone: Commands):

@@ -17,7 +17,7 @@ HIDING_ALL = SecretScanner(lambda: None)
 
 
 def describe_difference(
-    present: Definition, wanted: Definition, scanner: SecretScanner = HIDING_ALL
+    present: Definition, wanted: Definition, scanner: SecretScanner
 ) -> Iterator[str]:
     for line in list_changes(present.settings, wanted.settings):
         yield f"{line.partition(': ')[0]}: {HIDDEN}" if scanner.may_hold_secret(line) else line
@@ -27,7 +27,8 @@ def describe_difference(
 
 
 def only_declares_more(present: Definition, wanted: Definition) -> bool:
-    return all(line.startswith(f"+ {DECLARED}") for line in describe_difference(present, wanted))
+    lines = describe_difference(present, wanted, HIDING_ALL)
+    return all(line.startswith(f"+ {DECLARED}") for line in lines)
 
 
 def _describe_file(path: str, before: Entry, after: Entry, scanner: SecretScanner) -> Iterator[str]:

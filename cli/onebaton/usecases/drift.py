@@ -2,8 +2,10 @@
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 
 from onebaton.configuration.overlay.fetch import ServerFiles
+from onebaton.configuration.overlay.secret_scanner import SecretScanner
 from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError
 from onebaton.health import drift
@@ -44,7 +46,8 @@ def find_drift(context: Context) -> drift.DriftView:
     )
     undecided = find_undecided(context, desired, world)
     servers = read_servers(context, world) if config.configuration is not None else []
-    outdated = () if why_unbaked else _list_outdated(context, target, world)
+    scanner = make_scanner(context, world)
+    outdated = () if why_unbaked else _list_outdated(context, target, world, scanner)
     inputs = replace(
         inputs,
         repository=(*outdated, *_list_edits(servers), *_list_unrenewed(context, world)),
@@ -55,11 +58,13 @@ def find_drift(context: Context) -> drift.DriftView:
         in_maintenance={r.name: r.error for r in Records(context.store).hosts.values()},
     )
     view = drift.drift_view(inputs, context.clock.now(), context.notes.read_pending())
-    return replace(view, notes=(*view.notes, *_list_unfetched(context, world, servers)))
+    return replace(view, notes=(*view.notes, *_list_unfetched(context, servers, scanner)))
 
 
-def _list_outdated(context: Context, target: Target, world: World) -> Iterator[drift.Deviation]:
-    describe = target.compare(world).describe
+def _list_outdated(
+    context: Context, target: Target, world: World, scanner: SecretScanner
+) -> Iterator[drift.Deviation]:
+    describe = partial(target.compare(world).describe, scanner=scanner)
     names = grouped((line, m.host.name) for m in world.members for line in describe([m.node]))
     files = grouped(((line[2:].partition(": ")[0], *at), line) for line, at in names.items())
     for (subject, *nodes), lines in files.items():
@@ -89,10 +94,10 @@ def _list_unrenewed(context: Context, world: World) -> Iterator[drift.Deviation]
 
 
 def _list_unfetched(
-    context: Context, world: World, servers: Sequence[ServerFiles]
+    context: Context, servers: Sequence[ServerFiles], scanner: SecretScanner
 ) -> Iterator[str]:
     """Inherited edits, and settings that an upgrade has migrated, are no drift."""
     before = context.definitions.wanted.overlay
-    after = add_edits(context, before, servers, make_scanner(context, world))[0]
+    after = add_edits(context, before, servers, scanner)[0]
     if names := sorted(n for n in {*before, *after} if before.get(n) != after.get(n)):
         yield f"`onebaton inventory --fetch` would update {name_some(names, NAMED)}"

@@ -112,7 +112,7 @@ class Revisions:
     def is_superseded(self) -> bool:
         """The repository differs from the unfinished rollout's nodes, or is invalid by now."""
         with contextlib.suppress(ConfigError):
-            return bool(self.describe(self._begun))
+            return self._differs_from(self._begun)
         return True
 
     @cached_property
@@ -145,11 +145,12 @@ class Revisions:
         return next(kept, min([0, *self._groups]) - 1)
 
     def _list_fitting(self) -> list[int]:
-        return [number for number, nodes in self._groups.items() if not self.describe(nodes)]
+        return [number for number, nodes in self._groups.items() if not self._differs_from(nodes)]
 
-    def describe(
-        self, nodes: Iterable[Node | None], scanner: SecretScanner = HIDING_ALL
-    ) -> tuple[str, ...]:
+    def _differs_from(self, nodes: Iterable[Node]) -> bool:
+        return bool(self.describe(nodes, HIDING_ALL))
+
+    def describe(self, nodes: Iterable[Node | None], scanner: SecretScanner) -> tuple[str, ...]:
         """How the repository differs from these nodes."""
         present = [self._present[node] for node in nodes if node and node in self._present]
         lines = (
