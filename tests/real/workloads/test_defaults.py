@@ -26,6 +26,7 @@ TEMPLATES = {
 }
 DISCARD = "workload:domain/devices/disk/driver/@discard"
 BUS = "workload:domain/devices/disk/target/@bus"
+NEW_IMAGES = "workload:one.image.allocate"
 
 
 def test_new_defaults_in_the_image(site: GuestSite, administrator: Administrator):
@@ -41,6 +42,7 @@ def test_new_defaults_in_the_image(site: GuestSite, administrator: Administrator
     evidence = {row["id"]: row["evidence"] for row in report["workloads"]["effects"]}
     assert evidence.pop(DISCARD) == "with-disk (unmap → ignore)"
     assert evidence.pop(BUS) == "scratch (not set → virtio)"
+    assert evidence.pop(NEW_IMAGES).endswith("IMAGE/TEMPLATE/DEV_PREFIX: sd → vd)")
     # The other bus has further effects.
     assert all(text.startswith("scratch (") for text in evidence.values()), evidence
     assert report["workloads"]["not_covered"] == []
