@@ -14,7 +14,7 @@ from onebaton.util.plural import plural
 from onebaton.views import EffectRow
 from onebaton.workloads.actions import Action, Outcome
 from onebaton.workloads.differences import Difference, list_differences
-from onebaton.workloads.model import Sample
+from onebaton.workloads.model import POOLS, Sample
 
 #: How many objects and reasons are named, and how much of a value or an error is shown.
 NAMED, SHOWN_VALUE, SHOWN_ERROR = 3, 80, 240
@@ -168,7 +168,7 @@ def shorten(text: str, length: int) -> str:
 
 def count_objects(samples: Iterable[Sample]) -> Counter[str]:
     counts = Counter[str]()
-    for sample in samples:
+    for sample in _sort_by_pool(samples):
         counts[sample.pool.noun] += sample.count
     return counts
 
@@ -180,6 +180,11 @@ def count_samples(samples: Iterable[Sample]) -> str:
 
 def name_samples(samples: Iterable[Sample]) -> str:
     """One object of each sample comes before the second of any."""
-    samples = [*samples]
+    samples = _sort_by_pool(samples)
     names = [s.names[place] for place in range(NAMED) for s in samples if place < len(s.names)]
     return name_some(names, NAMED, total=sum(sample.count for sample in samples))
+
+
+def _sort_by_pool(samples: Iterable[Sample]) -> list[Sample]:
+    """Existing VMs matter most, so they come first in whichever order the trials ran."""
+    return sorted(samples, key=lambda sample: POOLS.index(sample.pool))

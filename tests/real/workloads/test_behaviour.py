@@ -28,6 +28,6 @@ def test_both_are_reported(site: GuestSite, administrator: Administrator):
     report = json.loads(administrator.onebaton("rehearse", "--json", status=REFUSED).out)
 
     rows = {row["id"].removeprefix("workload:"): row for row in report["workloads"]["effects"]}
-    assert rows["placement"]["what"].startswith("3 VM templates and 1 VM would be placed elsewhere")
+    assert rows["placement"]["what"].startswith("1 VM and 3 VM templates would be placed elsewhere")
     assert {*rows} == {"placement", "one.cluster.adddatastore", "one.cluster.deldatastore"}
     assert report["workloads"]["not_covered"] == []

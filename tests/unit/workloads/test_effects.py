@@ -67,6 +67,13 @@ def test_another_chipset_is_one_cause_with_its_consequences():
     assert row.evidence == "ledger, mail, web-1 and 209 more (not set → q35)"
 
 
+def test_vms_are_named_before_the_templates_that_were_tried_first():
+    old, new = domain("<os><type/></os>"), domain("<os><type machine='q35'/></os>")
+    (row,) = compare(old, new, samples=(TEMPLATE, MAIL))
+    assert row.what == "2 VMs and 1 VM template would boot with another chipset"
+    assert row.evidence == "mail, web, relay (not set → q35)"
+
+
 def test_an_attribute_that_an_update_changes_is_named():
     changed = "<update><LIMIT>is changed</LIMIT><TM_MAD_SYSTEM>is changed</TM_MAD_SYSTEM></update>"
     (row,) = compare(outcome("<update/>"), outcome(changed))
