@@ -1,0 +1,53 @@
+"""A server's MariaDB: what ``oned`` stores, and the ways in which statements wait or fail."""
+
+from collections import Counter
+from dataclasses import dataclass
+
+from tests.raft.clock import Signal, Thread
+
+#: The duration of a write, and that on a slow disk.
+WRITE_S, SLOW_S = 0.002, 0.4
+
+
+@dataclass(slots=True)
+class Record:
+    term: int
+    write: int
+    is_applied: bool = False
+
+
+class Database:
+    """Each write changes a row of its own, so ``rows`` has the writes that were applied.
+
+    :ivar faults: how many of "down", "frozen", "locked" and "slow" are in force.
+    """
+
+    def __init__(self, term: int, voted_for: int) -> None:
+        self.term, self.voted_for = term, voted_for
+        self.log = [Record(term, 0, is_applied=True)]
+        self.rows: set[int] = set()
+        self.faults: Counter[str] = Counter(down=0, frozen=0, locked=0, slow=0)
+        self._waiting: list[Signal] = []
+
+    @property
+    def last_applied(self) -> int:
+        index = len(self.log) - 1
+        while not self.log[index].is_applied:
+            index -= 1
+        return index
+
+    def change(self, fault: str, by: int) -> None:
+        self.faults[fault] += by
+        waiting, self._waiting = self._waiting, []
+        for signal in waiting:
+            signal.set()
+
+    def run(self, *, is_write: bool) -> Thread:
+        """Wait as a statement does. Returns whether it succeeds."""
+        faults = self.faults
+        if is_write:
+            yield SLOW_S if faults["slow"] else WRITE_S
+        while not faults["down"] and (faults["frozen"] or (is_write and faults["locked"])):
+            self._waiting.append(changed := Signal())
+            yield changed
+        return not faults["down"]

@@ -1,0 +1,190 @@
+"""Plays one seed's faults, and checks the two properties.
+
+**Safety.** Every acknowledged write is on a majority, and on all servers once the faults have ended.
+
+**No harm.** Where a zone without supervisors keeps its leader and its writes, so does ours, and its
+writes do not pause for longer.
+"""
+
+import itertools
+import random
+from dataclasses import dataclass, field
+
+from tests.raft.clock import Thread
+from tests.raft.faults import Fault, Kind, deal
+from tests.raft.oned import ELECTION_S
+from tests.raft.zone import Node, Supervisor, Zone
+
+#: The zone is whole again so soon after the last fault.
+RECOVERY_S = 180
+#: A supervisor may lengthen a pause by so much: it looks only a few times a second.
+SLACK_S = 3.5
+WATCHDOG_S, DATABASE_RESTART_S = 20.0, 6.0
+_DATABASE = {
+    Kind.LOCKED_DATABASE: "locked",
+    Kind.SLOW_DATABASE: "slow",
+    Kind.FROZEN_DATABASE: "frozen",
+    Kind.KILLED_DATABASE: "down",
+}
+
+
+@dataclass(frozen=True)
+class Schedule:
+    """``period_s`` is the mean time between two writes; 0 means that nobody writes."""
+
+    seed: int
+    size: int
+    has_grpc: bool
+    period_s: float
+    faults: list[Fault]
+    election_s: float = ELECTION_S
+
+    @classmethod
+    def of(cls, seed: int) -> "Schedule":
+        dice = random.Random(seed)  # noqa: S311 - dice that can be thrown again
+        size = dice.choice((3, 3, 3, 5))
+        period_s = dice.choice((0, 0.3, 0.3, 1, 4))
+        return cls(seed, size, dice.random() < 0.6, period_s, deal(dice, size))
+
+    def __str__(self) -> str:
+        writes = f"a write every {self.period_s} s" if self.period_s else "no writes"
+        protocol = "gRPC" if self.has_grpc else "XML-RPC"
+        faults = "; ".join(map(str, self.faults))
+        return f"seed {self.seed}: {self.size} servers, {protocol}, {writes}: {faults}"
+
+
+@dataclass
+class Outcome:
+    zone: Zone
+    violations: list[str] = field(default_factory=list)
+
+    @property
+    def pause_s(self) -> float:
+        times = [0.0, *self.zone.acknowledged.values()]
+        return max((later - earlier for earlier, later in itertools.pairwise(times)), default=0.0)
+
+
+def judge(schedule: Schedule, supervisor: type[Supervisor]) -> Outcome:
+    ours = play(schedule, supervisor)
+    is_busy = 0 < schedule.period_s < 1
+    if not ours.zone.has_kept_leader or (is_busy and ours.pause_s > SLACK_S):
+        twin = play(schedule, None, is_twin=True)
+        if twin.zone.has_kept_leader and not twin.violations:
+            if not ours.zone.has_kept_leader:
+                ours.violations.append("harm: a zone without supervisors keeps its leader")
+            elif ours.pause_s > twin.pause_s + SLACK_S:
+                ours.violations.append(
+                    f"harm: a pause of {ours.pause_s:.1f} s, not {twin.pause_s:.1f} s"
+                )
+    return ours
+
+
+def play(
+    schedule: Schedule, supervisor: type[Supervisor] | None, *, is_twin: bool = False
+) -> Outcome:
+    """A twin is only played for as long as it keeps its leader."""
+    zone = Zone(
+        schedule.seed,
+        schedule.size,
+        supervisor,
+        has_grpc=schedule.has_grpc,
+        election_s=ELECTION_S if is_twin else schedule.election_s,
+    )
+    if schedule.period_s:
+        zone.network.step(zone.keep_writing(schedule.period_s))
+    for fault in schedule.faults:
+        zone.clock.after(1 + fault.at_s, _cause, zone, fault)
+    end_s = 1 + max(fault.at_s + _duration(fault) for fault in schedule.faults)
+    while zone.clock.now < end_s + 1:
+        zone.clock.run(1.0)
+        if is_twin and not zone.has_kept_leader:
+            return Outcome(zone)
+    zone.is_writing = False
+    # Raft tells a follower of its outdated records only with a new one.
+    for second in range(RECOVERY_S):
+        if second % 3 == 0:
+            zone.network.step(zone.write())
+        zone.clock.run(1.0)
+        is_written = zone.clock.now - max(zone.acknowledged.values(), default=-3.0) < 3
+        if (is_written and not zone.list_unsound()) or (is_twin and not zone.has_kept_leader):
+            return Outcome(zone, _list_losses(zone))
+    return Outcome(zone, [f"no recovery: {'; '.join(zone.list_unsound()) or 'no write succeeds'}"])
+
+
+def _list_losses(zone: Zone) -> list[str]:
+    found = [
+        f"loss: write {write} was acknowledged without a majority: "
+        + zone.failed_updates.get(write, "oned has logged no error")
+        for write in zone.unreplicated
+    ]
+    kept = zone.acknowledged.keys() - zone.unreplicated
+    rows = [node.database.rows for node in zone.nodes]
+    found += [
+        f"loss: server {n} lacks writes {sorted(kept - one)}"
+        for n, one in enumerate(rows)
+        if kept - one
+    ]
+    if unequal := set.union(*rows) - set.intersection(*rows) - kept:
+        found.append(f"divergence: only some servers have the writes {sorted(unequal)}")
+    return found
+
+
+def _duration(fault: Fault) -> float:
+    return DATABASE_RESTART_S if fault.kind is Kind.KILLED_DATABASE else fault.seconds
+
+
+def _cause(zone: Zone, fault: Fault) -> None:
+    def block(links: list[tuple[int, int]]) -> Thread:
+        zone.network.blocked.update(links)
+        yield fault.seconds
+        zone.network.blocked.subtract(links)
+
+    ids = [node.id for node in zone.by_role]
+    links = [(ids[source], ids[target]) for source, target in fault.links]
+    zone.note(
+        f"{fault.kind} on {[ids[one] for one in fault.servers] or links} for {fault.seconds:.1f} s"
+    )
+    zone.network.step(block(links))
+    for server in fault.servers:
+        zone.network.step(_afflict(zone.by_role[server], fault.kind, _duration(fault)))
+
+
+def _afflict(node: Node, kind: Kind, seconds: float) -> Thread:
+    if kind in _DATABASE:
+        node.database.change(_DATABASE[kind], 1)
+        yield seconds
+        node.database.change(_DATABASE[kind], -1)
+    elif kind is Kind.WRONG_LOGIN:
+        node.wrong_logins += 1
+        yield seconds
+        node.wrong_logins -= 1
+    elif kind is Kind.FILTERED_SUPERVISOR:
+        node.filters += 1
+        yield seconds
+        node.filters -= 1
+    elif kind is Kind.POWER_CUT:
+        node.switch_off()
+        yield seconds
+        node.switch_on()
+    elif kind is Kind.KILLED_ONED:
+        node.kill_oned()
+    elif kind is Kind.RESTARTED_ONED:
+        node.restart_oned()
+    elif kind is Kind.KILLED_SUPERVISOR:
+        node.kill_supervisor()
+    else:
+        yield from _freeze(node, kind, seconds)
+
+
+def _freeze(node: Node, kind: Kind, seconds: float) -> Thread:
+    supervisor, zone = node.supervisor, node.zone
+    if kind is not Kind.FROZEN_SUPERVISOR and node.oned is not None:
+        node.oned.freeze(seconds, lambda: zone.dice.random() * 0.01)
+    if kind is Kind.FROZEN_NODE:
+        node.system.freeze(seconds, lambda: 0.0)
+    if kind is not Kind.FROZEN_ONED and supervisor is not None:
+        supervisor.program.freeze(seconds, lambda: zone.supervisors_dice.random() * 0.01)
+        if seconds > WATCHDOG_S:
+            yield seconds if kind is Kind.FROZEN_NODE else WATCHDOG_S
+            if node.supervisor is supervisor:
+                node.kill_supervisor()
