@@ -36,7 +36,7 @@ losses = $(foreach table,$(ACCEPT),--accept-loss $(table))
 until = $(if $(UNTIL),--until $(UNTIL))
 
 .PHONY: help setup check bake plan rehearse rollout continue rollback finalize status doctor drift \
-    verify demo test test-faults test-kvm test-vm-host test-real test-schedules unit lint bench docs release \
+    verify demo test test-faults test-kvm test-vm-host test-real test-schedules test-raft unit lint bench docs release \
     clean needs-python needs-operator needs-bake needs-demo needs-unit needs-lint needs-docs \
     needs-release lock test-zones test-nodes test-platforms test-tools
 # Two installations must not run at once.
@@ -125,6 +125,9 @@ test-schedules: needs-unit ## Run simulated rollouts with injected faults (SEEDS
 	@$(BIN)/python -m tests.simulation --seeds $(SEEDS)
 	@$(BIN)/python -m tests.simulation --seeds $(SEEDS) --federated
 
+test-raft: needs-unit ## Run the supervisor against a model of oned's Raft, with injected faults (SEEDS=first:last)
+	@$(BIN)/python -m tests.raft --seeds $(SEEDS)
+
 MAIN_PATH = tests/e2e/test_main_path.py
 NODE_TESTS = tests/contract tests/integration tests/standin
 # Checks the AWS calls that the other tests of the platforms have recorded, so it runs after them.
@@ -141,9 +144,9 @@ SUMMARY = /^(FAILED|ERROR) tests/ { print } \
 summarize = awk '$(SUMMARY)' $(PARTS)/*; test ! -e $(PARTS)/failed
 
 # The zone has the machine to itself: its elections depend on timing.
-test: setup lint ## Lint; unit, simulation and database tests; a roll, a cut-over, a rollback and two faults
+test: setup lint ## Lint; unit, simulation and database tests; a roll, a cut-over, a rollback and three faults
 	@rm -rf $(PARTS) && mkdir -p $(PARTS)
-	@$(call part,unit,tests/simulation tests/database tests/unit -n 2 $(USUAL))
+	@$(call part,unit,tests/simulation tests/raft tests/database tests/unit -n 2 $(USUAL))
 	@$(call part,zone,$(MAIN_PATH) $(USUAL))
 	@$(summarize)
 

@@ -25,7 +25,7 @@ DISKS=(dosfstools e2fsprogs fdisk mtools qemu-utils syslinux syslinux-common sys
 DEMO=("${COMMON[@]}" "${CONTAINERS[@]}" packer mmdebstrap debian-archive-keyring)
 # mariadb-server-core is the server without a service: the tests start it.
 TESTS=("${DEMO[@]}" "${LIBVIRT[@]}" "${DISKS[@]}" busybox-static chromium curl dpkg-dev git jq
-    libvirt-daemon mariadb-client mariadb-server-core python3-mysqldb qemu-system-x86 restic rsync
+    libvirt-daemon mariadb-client mariadb-server-core nftables python3-mysqldb qemu-system-x86 restic rsync
     ruby-mysql2 ruby-nokogiri ruby-sqlite3 tcpdump)
 
 log() { printf 'setup: %s\n' "$@" >&2; }

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from tests.integration.mariadbd import LocalDatabase, mariadb_servers
 
-from onebaton.supervisor.database import NO_INDEX, Database, DownError, UnreadableError
+from onebaton.supervisor.database import NO_INDEX, AbsentError, Database, UnreadableError
 from onebaton.supervisor.model import Log
 
 pytestmark = pytest.mark.integration
@@ -33,11 +33,11 @@ def socket(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
         yield made
 
 
-def with_log(socket: Path, *records: tuple[int, int]) -> Database:
+def with_log(socket: Path, *records: tuple[int, int], then: str = "") -> Database:
     """Each record is its term, and whether it was applied. The first has the index 0."""
     name = next(NAMES)
     rows = ", ".join(f"({index}, {term}, {done})" for index, (term, done) in enumerate(records))
-    script = f"CREATE DATABASE {name}; USE {name}; {TABLES} INSERT INTO logdb VALUES {rows};"
+    script = f"CREATE DATABASE {name}; USE {name}; {TABLES} INSERT INTO logdb VALUES {rows}; {then}"
     LocalDatabase(socket, "mysql", "node").change(script, what="making", timeout_s=10)
     return Database(name, str(socket))
 
@@ -48,7 +48,6 @@ def test_the_state_of_a_deposed_leader(socket: Path):
         Log(3, 4, last_applied=1, last_index=3, tail_term=2, last_term=3),
         {4: ENDPOINT},
     )
-    assert database.read_tail(1) == {2: 2, 3: 3}
 
 
 @pytest.mark.parametrize(
@@ -60,10 +59,11 @@ def test_a_skipped_record(socket: Path, records: list, has_skipped: bool):
     assert with_log(socket, *records).read_state(0)[0].has_skipped == has_skipped
 
 
-def test_an_applied_record_is_never_deleted(socket: Path):
-    database = with_log(socket, (1, 1), (1, 0), (1, 1), (1, 0))
-    database.delete_records(2)
-    assert [*database.read_tail(0)] == [1, 2]
+def test_a_mark_whose_predecessor_was_purged_shows_nothing(socket: Path):
+    database = with_log(
+        socket, (1, 1), (1, 0), (1, 1), then="DELETE FROM logdb WHERE log_index = 0"
+    )
+    assert not database.read_state(0)[0].has_skipped
 
 
 def test_the_term_is_written_as_it_is_read(socket: Path):
@@ -76,5 +76,5 @@ def test_a_database_without_a_zone_is_not_taken_for_a_failure_of_mariadb(socket:
     for database in (Database("missing", str(socket)), with_log(socket, (1, 1))):
         with pytest.raises(UnreadableError):
             database.read_state(100)
-    with pytest.raises(DownError):
+    with pytest.raises(AbsentError):
         Database("one", f"{socket}.missing").read_state(0)

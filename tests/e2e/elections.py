@@ -44,9 +44,7 @@ def require_guarded_election(lab: Lab, servers: list[str]) -> None:
     def on_all(script: str) -> str:
         return "".join(lab.sh(address, script) for address in servers)
 
-    since = int(time.time())
-    provoke_outbidding(lab)
-    assert "blocking Raft's calls" in on_all(f"journalctl -u onebaton-supervisor --since @{since}")
+    assert provoke_outbidding(lab) < 30
     wait_until("the rules' removal", lambda: "reject" not in on_all(f"nft list table {TABLE}"))
 
 

@@ -11,14 +11,17 @@ from xml.parsers.expat import ExpatError
 
 from tests.e2e.lab import Lab
 
-CLIENTS, PERIOD_S = 4, 0.4
+PERIOD_S = 0.4
 #: A client has to give up on a leader that is cut off, and write to the next one.
 TIMEOUT_S = 5.0
+#: Only a client that waits sees what a deposed leader answers.
+PATIENT_S = 60.0
+CLIENTS = (TIMEOUT_S, PATIENT_S, TIMEOUT_S, PATIENT_S, TIMEOUT_S)
 FAILURES = (AssertionError, OSError, HTTPException, ExpatError, xmlrpc.client.Error)
 
 
 class Renames:
-    """Renames security groups through the virtual IP, ten a second.
+    """Renames security groups through the virtual IP, twelve a second.
 
     :ivar acknowledged: the name of each row, if the zone has acknowledged its last write.
     :ivar times: of the acknowledgements in the latest block of ``writing``.
@@ -40,25 +43,31 @@ class Renames:
         """No row is written twice in one block. Check the servers before the next one."""
         stop, rows = threading.Event(), itertools.islice(self._turn, len(self._rows))
         self.times = [time.monotonic()]
-        clients = [threading.Thread(target=self._write, args=(rows, stop)) for _ in range(CLIENTS)]
+        clients = {
+            threading.Thread(
+                target=self._write, args=(rows, stop, timeout_s), daemon=True
+            ): timeout_s
+            for timeout_s in CLIENTS
+        }
         for client in clients:
             client.start()
-            time.sleep(PERIOD_S / CLIENTS)
+            time.sleep(PERIOD_S / len(CLIENTS))
         try:
             yield
             assert all(client.is_alive() for client in clients), "the clients ran out of rows"
         finally:
             stop.set()
-            for client in clients:
-                client.join()
+            # A patient client may wait for a machine that is gone. A late answer still counts.
+            for client, timeout_s in clients.items():
+                client.join(None if timeout_s == TIMEOUT_S else 1.0)
 
-    def _write(self, rows: Iterator[int], stop: threading.Event) -> None:
+    def _write(self, rows: Iterator[int], stop: threading.Event, timeout_s: float) -> None:
         while not stop.wait(PERIOD_S):
             with self._guard:
                 row, name = next(rows, None), next(self._names)
             if row is None:
                 return
-            self._rename(self._lab.vip, row, name)
+            self._rename(self._lab.vip, row, name, timeout_s)
 
     def write_to(self, address: str) -> None:
         """One more write, of a client that does not use the virtual IP."""
@@ -66,10 +75,10 @@ class Renames:
             row, name = next(self._turn), next(self._names)
         self._rename(self._lab.endpoint(address), row, name)
 
-    def _rename(self, endpoint: str, row: int, name: str) -> None:
+    def _rename(self, endpoint: str, row: int, name: str, timeout_s: float = TIMEOUT_S) -> None:
         self.acknowledged.pop(row, None)
         with contextlib.suppress(*FAILURES):
-            self._lab.call(endpoint, "one.secgroup.rename", row, name, timeout_s=TIMEOUT_S)
+            self._lab.call(endpoint, "one.secgroup.rename", row, name, timeout_s=timeout_s)
             self.acknowledged[row] = name
             self.times.append(time.monotonic())
 
@@ -77,4 +86,6 @@ class Renames:
         """The acknowledged writes that a server's database does not have."""
         query = "mariadb -N opennebula -e 'SELECT oid, name FROM secgroup_pool'"
         stored = dict(line.split("\t") for line in self._lab.sh(address, query).splitlines())
-        return {row: name for row, name in self.acknowledged.items() if stored[str(row)] != name}
+        return {
+            row: name for row, name in self.acknowledged.copy().items() if stored[str(row)] != name
+        }

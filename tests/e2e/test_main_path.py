@@ -15,6 +15,7 @@ from tests.e2e.login import logged_in
 from tests.e2e.renames import Renames
 from tests.e2e.running import run, wait_until
 from tests.e2e.unattended import require_survival
+from tests.faults.faults import partition
 from tests.faults.outages import cut_off
 
 pytestmark = pytest.mark.e2e
@@ -42,25 +43,39 @@ def run_under_writes(lab: Lab, *words: str) -> tuple[Clients, dict]:
 
 @pytest.fixture(scope="module")
 def renames(zone: Lab) -> Renames:
-    return Renames(zone, rows=800)
+    return Renames(zone, rows=1000)
 
 
 def test_a_leader_that_was_cut_off_returns_with_every_write(zone: Lab, renames: Renames):
     leader = zone.leader()
     require_survival(zone, renames, lambda: cut_off(zone, leader, 12))
     done = [row["text"] for row in zone.status()["supervisor_actions"]]
-    assert any(text.startswith("deleting the unapplied log records") for text in done), done
+    assert any(text.startswith("killing oned: it has lost its quorum") for text in done), done
 
 
-def test_a_server_returns_after_its_database(zone: Lab, renames: Renames):
-    """Without a supervisor, so that ``oned`` ends by itself."""
-    leader, since = zone.leader(), int(time.time())
+def test_a_failed_link_does_not_depose_the_leader(zone: Lab, renames: Renames):
+    leader = zone.leader()
+    term, follower = zone.raft(leader)["TERM"], min({*zone.running()} - {leader})
+
+    def fail_link() -> None:
+        with partition(zone, leader, follower):
+            wait_until("a later term", lambda: zone.raft(follower)["TERM"] > term)
+            time.sleep(3)
+
+    require_survival(zone, renames, fail_link)
+    assert (zone.leader(), zone.raft(leader)["TERM"]) == (leader, term)
+
+
+def test_a_follower_returns_after_its_database(zone: Lab, renames: Renames):
+    """Without a supervisor, so that systemd alone keeps it from electing itself."""
+    follower = min({*zone.running()} - {zone.leader()})
 
     def restart_mariadb() -> None:
-        zone.sh(leader, "systemctl stop onebaton-supervisor mariadb")
-        journal = f"journalctl --quiet --unit opennebula --since @{since}"
-        wait_until("an exit with 0", lambda: "Deactivated successfully" in zone.sh(leader, journal))
-        zone.sh(leader, "systemctl start mariadb onebaton-supervisor")
+        zone.sh(follower, "systemctl stop onebaton-supervisor mariadb")
+        wait_until(
+            "the end of oned", lambda: not zone.sh(follower, "pgrep -x oned || true"), timeout_s=4
+        )
+        zone.sh(follower, "systemctl start mariadb onebaton-supervisor")
 
     require_survival(zone, renames, restart_mariadb)
 

@@ -86,6 +86,10 @@ class Slots:
     def __init__(self, count: int = 1) -> None:
         self._free, self.queue = count, deque[Signal]()
 
+    @property
+    def is_full(self) -> bool:
+        return not self._free
+
     def take(self) -> Thread:
         if self._free:
             self._free -= 1

@@ -34,17 +34,19 @@ class Verdict(Enum):
 class Firewall:
     """A node's rules for Raft's calls. Without a supervisor, everything passes."""
 
+    has_led = False
+
     def lets_connect(self, _peer: "Node") -> bool:
         return True
 
     def note_call(self, _call: Vote | Replicate) -> None:
         pass
 
-    def judge_call(self, _peer: "Node", _call: Vote | Replicate | None) -> Verdict:
+    def judge_call(self, _peer: "Node", _call: Vote | Replicate) -> Verdict:
         return Verdict.PASS
 
-    def note_answer(self, _answer: Answer) -> None:
-        pass
+    def lets_answer_out(self, _answer: Answer) -> bool:
+        return True
 
     def lets_answer_in(self, _peer: "Node", _answer: Answer) -> bool:
         return True
@@ -100,29 +102,23 @@ class Network(Program):
         *,
         is_grpc: bool,
     ) -> Thread:
-        target, began = oned.node, self.clock.now
+        target, caller = oned.node, source.oned
         if raft is not None:
             yield self.latency()
-        while is_grpc and oned.freezes and oned.is_alive:
-            yield 0.2
-            if self.clock.now - began > GREETING_S:
+            is_greeted = not is_grpc or (yield from self._await_greeting(oned))
+            if not is_greeted or not caller.is_alive:
                 reply.set(Failure.UNANSWERED)
                 return
-        if raft is not None:
             source.firewall.note_call(raft)
-        verdict = Verdict.DROP
-        for pause_s in DATA_RETRIES_S:
-            if source.is_on and self.reaches(source, target):
-                verdict = target.firewall.judge_call(source, raft)
-            if verdict is not Verdict.DROP:
-                break
-            yield pause_s
+        verdict = yield from self._deliver(source, target, raft)
+        if verdict is Verdict.RESET and is_grpc:
+            source.reset_connections(target)  # calls at the same time share one
         if verdict is not Verdict.PASS or not oned.is_alive:
             reply.set(Failure.UNANSWERED if verdict is Verdict.DROP else Failure.REFUSED)
             return
         result = yield target.accept(serve, is_grpc=is_grpc)
-        if isinstance(result, Answer):
-            target.firewall.note_answer(result)
+        if isinstance(result, Answer) and not target.firewall.lets_answer_out(result):
+            result = Failure.REFUSED
         for pause_s in DATA_RETRIES_S:
             if result is Failure.UNREACHABLE:
                 break  # its machine has lost power
@@ -134,3 +130,23 @@ class Network(Program):
                 return
             yield pause_s
         source.note_lost_call(target, reply, is_grpc=is_grpc)
+
+    def _await_greeting(self, oned: Oned) -> Thread:
+        began = self.clock.now
+        while oned.freezes and oned.is_alive:
+            yield 0.2
+            if self.clock.now - began > GREETING_S:
+                return False
+        return True
+
+    def _deliver(self, source: "Node", target: "Node", raft: Vote | Replicate | None) -> Thread:
+        """TCP repeats a request even if its caller has given up, or was killed."""
+        verdict = Verdict.DROP
+        for pause_s in DATA_RETRIES_S:
+            if source.is_on and self.reaches(source, target):
+                verdict = Verdict.PASS if raft is None else target.firewall.judge_call(source, raft)
+            if verdict is not Verdict.PASS:
+                yield pause_s  # the caller learns of a reset when it repeats the request
+            if verdict is not Verdict.DROP:
+                break
+        return verdict

@@ -1,4 +1,4 @@
-"""One run of ``oned``: its Raft as ``RaftManager``, ``ReplicaThread``, ``LogDB`` and ``ZoneAPI`` have it.
+"""One run of ``oned``: the Raft of ``RaftManager``, ``ReplicaThread``, ``LogDB`` and ``ZoneAPI``.
 
 The model keeps their faults (docs/opennebula.md, "Raft's faults"), and leaves out the purge of the
 log, changes of the server list, and federations.
@@ -15,9 +15,9 @@ if TYPE_CHECKING:
     from tests.raft.zone import Node
 
 ELECTION_S, BROADCAST_S, TICK_S, WARM_UP_S, STOP_S = 5.0, 0.5, 0.05, 15.0, 6.0
+#: The vendor's settings. A node with a supervisor has no limit of SQL errors.
 MAX_CONN, ERRORS_LIMIT = 15, 25
-#: A failed login answers with the id -1, which the caller takes for a term.
-NO_TERM = 2**32 - 1
+FAILED_DATABASE = "its database has failed"
 
 
 class Vote(NamedTuple):
@@ -41,6 +41,7 @@ class Replicate(NamedTuple):
 class Answer(NamedTuple):
     is_success: bool
     term: int
+    is_outdated: bool = False
 
 
 class Oned(Program):
@@ -66,7 +67,7 @@ class Oned(Program):
     def sql(self, *, is_write: bool = False) -> Thread:
         is_done = yield from self.database.run(is_write=is_write)
         self.errors = 0 if is_done else self.errors + 1
-        if self.errors > ERRORS_LIMIT:
+        if self.errors > ERRORS_LIMIT and self.node.zone.supervisor is None:
             self.terminate()
         return is_done
 
@@ -289,7 +290,7 @@ class Oned(Program):
         return Answer(True, term)
 
     def hear(self, term: int, leader: int) -> Thread:
-        """The beginning of ``one.zone.replicate``, and all that a call with an empty record does."""
+        """The beginning of ``one.zone.replicate``, and all that an empty record does."""
         if term < self.term:
             return False
         if term > self.term or self.role is Role.CANDIDATE:
@@ -300,7 +301,7 @@ class Oned(Program):
     def answer_replicate(self, call: Replicate) -> Thread:
         term, log, record = self.term, self.database.log, call.record
         if not (yield from self.hear(call.term, call.leader)):
-            return Answer(False, term)
+            return Answer(False, term, is_outdated=True)
         if record is None:
             index, _ = yield from self._read_last()  # without comparing the logs
         else:
@@ -318,8 +319,8 @@ class Oned(Program):
         return Answer(True, term)
 
     def answer_status(self) -> Thread:
-        _, last_term = yield from self._read_last()
-        return Status(self.node.id, self.role, self.term, self.commit, last_term)
+        last_index, last_term = yield from self._read_last()
+        return Status(self.node.id, self.role, self.term, last_index, last_term)
 
     def answer_write(self, write: int) -> Thread:
         """Returns whether it is acknowledged. As in ``rename``, a failed update still is."""
@@ -331,7 +332,7 @@ class Oned(Program):
         if self.role is not Role.LEADER:
             self.node.note_failed_update(write, "it has stepped down")
         elif (index := (yield from self._insert(Record(self.term, write)))) is None:
-            self.node.note_failed_update(write, "its database has failed")
+            self.node.note_failed_update(write, FAILED_DATABASE)
         elif not (yield from self._await_majority(index)):
             self.node.note_failed_update(write, "it has stepped down")
         return True

@@ -1,6 +1,6 @@
 """Plays one seed's faults, and checks the two properties.
 
-**Safety.** Every acknowledged write is on a majority, and on all servers once the faults have ended.
+**Safety.** Every acknowledged write is on a majority, and on all servers after the faults' end.
 
 **No harm.** Where a zone without supervisors keeps its leader and its writes, so does ours, and its
 writes do not pause for longer.
@@ -12,13 +12,15 @@ from dataclasses import dataclass, field
 
 from tests.raft.clock import Thread
 from tests.raft.faults import Fault, Kind, deal
-from tests.raft.oned import ELECTION_S
+from tests.raft.oned import ELECTION_S, FAILED_DATABASE
 from tests.raft.zone import Node, Supervisor, Zone
 
 #: The zone is whole again so soon after the last fault.
 RECOVERY_S = 180
 #: A supervisor may lengthen a pause by so much: it looks only a few times a second.
 SLACK_S = 3.5
+#: A zone without supervisors has to keep its leader in so many timings, or it was only lucky.
+TIMINGS = 200
 WATCHDOG_S, DATABASE_RESTART_S = 20.0, 6.0
 _DATABASE = {
     Kind.LOCKED_DATABASE: "locked",
@@ -59,6 +61,16 @@ class Outcome:
     violations: list[str] = field(default_factory=list)
 
     @property
+    def is_beyond_help(self) -> bool:
+        """Whether the only losses are writes under which the leader's MariaDB has died.
+
+        ``oned`` acknowledges those at once, so only a change of OpenNebula can prevent that.
+        """
+        return bool(self.violations) and all(
+            one.endswith(FAILED_DATABASE) for one in self.violations
+        )
+
+    @property
     def pause_s(self) -> float:
         times = [0.0, *self.zone.acknowledged.values()]
         return max((later - earlier for earlier, later in itertools.pairwise(times)), default=0.0)
@@ -67,28 +79,33 @@ class Outcome:
 def judge(schedule: Schedule, supervisor: type[Supervisor]) -> Outcome:
     ours = play(schedule, supervisor)
     is_busy = 0 < schedule.period_s < 1
-    if not ours.zone.has_kept_leader or (is_busy and ours.pause_s > SLACK_S):
-        twin = play(schedule, None, is_twin=True)
-        if twin.zone.has_kept_leader and not twin.violations:
-            if not ours.zone.has_kept_leader:
-                ours.violations.append("harm: a zone without supervisors keeps its leader")
-            elif ours.pause_s > twin.pause_s + SLACK_S:
-                ours.violations.append(
-                    f"harm: a pause of {ours.pause_s:.1f} s, not {twin.pause_s:.1f} s"
-                )
+    if ours.zone.has_kept_leader and not (is_busy and ours.pause_s > SLACK_S):
+        return ours
+    for timing in range(TIMINGS):
+        twin = play(schedule, None, timing, to_the_end=False)
+        is_as_slow = ours.zone.has_kept_leader and ours.pause_s <= twin.pause_s + SLACK_S
+        if twin.violations or not twin.zone.has_kept_leader or is_as_slow:
+            return ours
+    harm = f"a pause of {ours.pause_s:.1f} s" if ours.zone.has_kept_leader else "the leader's end"
+    ours.violations.append(f"harm: without supervisors, the zone is spared {harm}")
     return ours
 
 
 def play(
-    schedule: Schedule, supervisor: type[Supervisor] | None, *, is_twin: bool = False
+    schedule: Schedule,
+    supervisor: type[Supervisor] | None,
+    timing: int = 0,
+    *,
+    to_the_end: bool = True,
 ) -> Outcome:
-    """A twin is only played for as long as it keeps its leader."""
+    """Without ``to_the_end``, it is only played for as long as the zone keeps its leader."""
     zone = Zone(
         schedule.seed,
         schedule.size,
         supervisor,
         has_grpc=schedule.has_grpc,
-        election_s=ELECTION_S if is_twin else schedule.election_s,
+        timing=timing,
+        election_s=ELECTION_S if supervisor is None else schedule.election_s,
     )
     if schedule.period_s:
         zone.network.step(zone.keep_writing(schedule.period_s))
@@ -97,7 +114,7 @@ def play(
     end_s = 1 + max(fault.at_s + _duration(fault) for fault in schedule.faults)
     while zone.clock.now < end_s + 1:
         zone.clock.run(1.0)
-        if is_twin and not zone.has_kept_leader:
+        if not (to_the_end or zone.has_kept_leader):
             return Outcome(zone)
     zone.is_writing = False
     # Raft tells a follower of its outdated records only with a new one.
@@ -106,7 +123,7 @@ def play(
             zone.network.step(zone.write())
         zone.clock.run(1.0)
         is_written = zone.clock.now - max(zone.acknowledged.values(), default=-3.0) < 3
-        if (is_written and not zone.list_unsound()) or (is_twin and not zone.has_kept_leader):
+        if (is_written and not zone.list_unsound()) or (not (to_the_end or zone.has_kept_leader)):
             return Outcome(zone, _list_losses(zone))
     return Outcome(zone, [f"no recovery: {'; '.join(zone.list_unsound()) or 'no write succeeds'}"])
 
@@ -150,6 +167,10 @@ def _cause(zone: Zone, fault: Fault) -> None:
 
 
 def _afflict(node: Node, kind: Kind, seconds: float) -> Thread:
+    if kind is Kind.KILLED_DATABASE:
+        if node.database.faults["down"]:
+            return
+        node.clock.after(0.05, node.note_database_end)
     if kind in _DATABASE:
         node.database.change(_DATABASE[kind], 1)
         yield seconds

@@ -1,162 +1,218 @@
-"""The supervisor on a node of the model: its real rules and schedule, with modelled senses."""
+"""The supervisor on a node of the model: its observer, rules and schedule, with modelled senses."""
 
-from dataclasses import replace
+import math
 
-from tests.raft.clock import Program, Thread
+from tests.raft.clock import Clock, Program, Thread
 from tests.raft.network import Failure, Firewall, Verdict
-from tests.raft.oned import Oned
+from tests.raft.oned import BROADCAST_S, ELECTION_S, Answer, Oned, Replicate, Vote
 from tests.raft.zone import Node
 
-from onebaton.supervisor import actions
-from onebaton.supervisor.model import (
-    FRESH_S,
-    Comparison,
-    Log,
-    Mode,
-    Observation,
-    Peer,
-    Process,
-    Status,
+from onebaton.supervisor import actions, model
+from onebaton.supervisor.model import NO_TERM, Filter, Log, Mode, Presence, Process, Status
+from onebaton.supervisor.raft_rules import is_unsettled
+from onebaton.supervisor.rules import decide
+from onebaton.supervisor.schedule import STANDSTILL_S, Schedule
+from onebaton.supervisor.zone_observer import (
+    CHALLENGED,
+    HEARD,
+    REJECTED,
+    Readings,
+    ServerReading,
+    ZoneObserver,
 )
-from onebaton.supervisor.rules import decide, find_conflict
-from onebaton.supervisor.schedule import Schedule
+
+#: A round takes this long here. That is longer than on a node, and stands for its watchers' delays.
+ROUND_S = (0.3, 0.7)
+CONNECT_S, PING_S, STATUS_S = 0.9, 2.0, 600.0
+_PRESENCES = {
+    True: Presence.ANSWERS,
+    Failure.REFUSED: Presence.REFUSES,
+    Failure.UNANSWERED: Presence.HANGS,
+    Failure.UNREACHABLE: Presence.UNREACHABLE,
+}
 
 
 class ModelFirewall(Firewall):
-    def __init__(self) -> None:
-        self.isolated, self.refused, self.is_closed = set(), frozenset(), False
-        self.packets: dict[str, float] = {}
+    """What ``firewall.py`` loads into the kernel. It outlasts a supervisor that is killed."""
 
-    def lets_connect(self, peer):
-        return peer.address not in self.isolated and peer.address not in self.refused
+    def __init__(self, clock: Clock) -> None:
+        self.clock, self.filter = clock, Filter()
+        self.notes: dict[str, float] = {}
 
-    def judge_call(self, peer, call):
-        self.packets[peer.address] = peer.clock.now
-        is_rejected = call is not None and (self.is_closed or peer.address in self.isolated)
-        return Verdict.RESET if is_rejected else Verdict.PASS
+    def lets_connect(self, peer: Node) -> bool:
+        return peer.address not in self.filter.refused
 
-    def lets_answer_in(self, peer, _answer):
-        return peer.address not in self.isolated
+    def note_call(self, call: Vote | Replicate) -> None:
+        self.has_led |= isinstance(call, Replicate) and bool(self.filter.peers)
+
+    def judge_call(self, peer: Node, call: Vote | Replicate) -> Verdict:
+        now, chosen = self.clock.now, self.filter
+        if self.has_led:
+            self.notes[CHALLENGED] = now
+            return Verdict.RESET
+        if isinstance(call, Vote):
+            if chosen.is_closed:
+                return Verdict.RESET
+            is_following = now - self.notes.get(HEARD, -math.inf) < 2 * BROADCAST_S
+            return Verdict.DROP if is_following else Verdict.PASS
+        is_doubtful = peer.address in chosen.distrusted and call.term != chosen.trusted_term
+        if (call.record is None and is_doubtful) or chosen.is_closed:
+            self.notes[REJECTED] = now
+            return Verdict.RESET
+        return Verdict.PASS
+
+    def lets_answer_out(self, answer: Answer) -> bool:
+        if answer.is_success and self.filter.peers:
+            self.notes[HEARD] = self.clock.now
+        return not (answer.is_success and self.filter.is_closed)
+
+    def lets_answer_in(self, peer: Node, answer: Answer) -> bool:
+        if answer.is_success:
+            self.notes[peer.address] = self.clock.now
+            return True
+        # XML-RPC names the cause of a refusal, and gRPC only the term.
+        if peer.zone.has_grpc:
+            is_kept = self.has_led and answer.term != self.filter.term
+        else:
+            is_kept = answer.term == NO_TERM or (self.has_led and answer.is_outdated)
+        if is_kept:
+            self.notes[CHALLENGED] = self.clock.now
+        return not is_kept
 
 
 class ModelSupervisor:
     def __init__(self, node: Node) -> None:
         self.node, self.clock, self.program = node, node.clock, Program(node.clock)
-        node.firewall = self.firewall = ModelFirewall()
-        self.awake = self.applied_at = self.leader_at = self.database_at = self.clock.now
-        self.answers = dict.fromkeys(node.zone.nodes, (self.clock.now, None))
-        self.log = self.previous = None
-        for target in node.zone.nodes:
-            self.program.step(self._watch(target))
+        if not isinstance(node.firewall, ModelFirewall):
+            node.firewall = ModelFirewall(node.clock)
+        self.firewall, self.problem = node.firewall, ""
+        self.readings = dict.fromkeys(node.zone.nodes, ServerReading())
+        self._pinged: set[Node] = set()
         self.program.step(self._run())
 
-    def _watch(self, target: Node) -> Thread:
-        node = self.node
-        while True:
-            answer = Failure.UNREACHABLE
-            if target is node or not node.filters:
-                serve = node.logged_in(Oned.answer_status)
-                answer = yield from node.zone.network.call(
-                    node, target, serve, 5.0 if node.zone.network.reaches(node, target) else 0.9
-                )
-            if answer not in (Failure.UNREACHABLE, Failure.UNANSWERED):
-                self.answers[target] = self.clock.now, answer
-            yield 0.5
-
-    def _read_log(self) -> Log | None:
-        database = self.node.database
-        if database.faults["down"] or database.faults["frozen"]:
-            return None
-        log, applied = database.log, database.last_applied
-        self.database_at = self.clock.now
-        tail_term = log[applied + 1].term if applied + 1 < len(log) else None
-        return Log(
-            database.term, database.voted_for, applied, len(log) - 1, tail_term, False, log[-1].term
-        )
-
-    def _observe(self) -> Observation:
-        node, now, log = self.node, self.clock.now, self._read_log()
-        if log is None or self.log is None or log.last_applied != self.log.last_applied:
-            self.applied_at = now
-        self.log = log
-        fresh = {
-            one: answer if now - at < FRESH_S else None
-            for one, (at, answer) in self.answers.items()
-        }
-        peers = tuple(
-            Peer(
-                one.address,
-                fresh[one] if isinstance(fresh[one], Status) else None,
-                fresh[one] is Failure.REFUSED,
-                now
-                - max(self.answers[one][0], self.awake, self.firewall.packets.get(one.address, 0)),
-                one.address in self.firewall.isolated,
-                fresh[one] is Failure.DENIED,
-            )
-            for one in node.peers
-        )
-        process = Process.AT_GATE if node.gate and not node.gate.is_set else Process.NONE
-        if node.oned is not None:
-            process = Process.SUSPENDED if node.oned.freezes else Process.RUNNING
-        status = fresh[node] if isinstance(fresh[node], Status) else None
-        if status and log and status.term < log.term:
-            status = None
-        seen = Observation(
-            Mode.MEMBER, node.address, node.id, 5.0, process, status, fresh[node] is not Failure.REFUSED,
-            log, peers, database_down_s=now - max(self.database_at, self.awake),
-            idle_s=now - max(self.applied_at, self.awake), has_any_address=node.has_vip,
-            has_all_addresses=node.has_vip, refused=self.firewall.refused, is_closed=self.firewall.is_closed,
-        )  # fmt: skip
-        leader = seen.find_leader(without=node.address)
-        if (
-            not seen.is_listening
-            and leader
-            and log
-            and log.tail_term is not None
-            and log.tail_term < leader[1].term
-        ):
-            first, theirs = log.last_applied + 1, node.zone.nodes[leader[1].server_id].database.log
-            tail, leaders = (
-                {i: one[i].term for i in range(first, len(one))}
-                for one in (node.database.log, theirs)
-            )
-            seen = replace(
-                seen, comparison=Comparison(find_conflict(tail, leaders, leader[1].term))
-            )
-        return seen
-
     def _run(self) -> Thread:
-        schedule, last = Schedule(), self.clock.now
+        observer, schedule, last = ZoneObserver(), Schedule(), self.clock.now
+        dice, is_asking, wants_own = self.node.zone.supervisors_dice, False, True
         while True:
-            yield 0.25
-            if self.clock.now - last > 2:
-                self.awake = self.clock.now
+            for target in self.readings:
+                self._ask(target, wants_status=is_asking or (wants_own and target is self.node))
+            if (now := self.clock.now) - last > STANDSTILL_S:
                 schedule.restart_waits()
-            last = self.clock.now
-            for action in schedule.choose(decide(self._observe()), last):
-                self.node.zone.note(f"server {self.node.id}: {action}")
+            last = now
+            seen = observer.observe(self._read_node(), self._read_zone(), now)
+            is_asking, wants_own = is_unsettled(seen), seen.status is None
+            for action in schedule.choose(decide(seen), now):
+                self.node.zone.note(f"server {self.node.id}: {action!r}")
                 self._take(action)
+            yield dice.uniform(*ROUND_S)
+
+    # Senses
+
+    def _ask(self, target: Node, *, wants_status: bool) -> None:
+        node, reading, oned = self.node, self.readings[target], target.oned
+        is_idle = (
+            oned is not None
+            and oned.is_listening
+            and not (oned.freezes or oned.connections.is_full)
+        )
+        is_sure = is_idle and reading.presence is Presence.ANSWERS and self._reaches(target)
+        if target not in self._pinged and not is_sure:
+            self.program.step(self._ping(target))
+        if wants_status and reading.waiting_since == math.inf and (oned or target is not node):
+            self.program.step(self._read_status(target))
+
+    def _reaches(self, target: Node) -> bool:
+        node = self.node
+        return target is node or (not node.filters and node.zone.network.reaches(node, target))
+
+    def _call(self, target: Node, serve: object, deadline_s: float) -> Thread:
+        if not self._reaches(target):
+            yield CONNECT_S
+            return Failure.UNREACHABLE
+        return (yield from self.node.zone.network.call(self.node, target, serve, deadline_s))
+
+    def _ping(self, target: Node) -> Thread:
+        def answer(_oned: Oned) -> Thread:
+            yield from ()
+            return True
+
+        self._pinged.add(target)
+        presence = _PRESENCES[(yield from self._call(target, answer, PING_S))]
+        self.readings[target] = self.readings[target]._replace(presence=presence)
+        self._pinged.remove(target)
+
+    def _read_status(self, target: Node) -> Thread:
+        now, old = self.clock.now, self.readings[target]
+        self.readings[target] = ServerReading(*old[:4], now)
+        answer = yield from self._call(target, self.node.logged_in(Oned.answer_status), STATUS_S)
+        status = answer if isinstance(answer, Status) else None
+        self.readings[target] = ServerReading(
+            self.readings[target].presence, status, answer is Failure.DENIED, now
+        )
+
+    def _read_node(self) -> model.Node:
+        node = self.node
+        process = Process.AT_GATE if node.gate and not node.gate.is_set else Process.NONE
+        return model.Node(
+            Mode.MEMBER,
+            node.address,
+            node.id,
+            max(ELECTION_S, node.election_s),
+            BROADCAST_S,
+            process if node.oned is None else Process.RUNNING,
+            self.firewall.filter,
+            has_led=self.firewall.has_led,
+            has_any_address=node.has_vip,
+            has_all_addresses=node.has_vip,
+            problem=self.problem,
+        )
+
+    def _read_zone(self) -> Readings:
+        node, database, log = self.node, self.node.database, None
+        if not (database.faults["down"] or database.faults["frozen"]):
+            records, applied = database.log, database.last_applied
+            tail_term = records[applied + 1].term if applied + 1 < len(records) else None
+            log = Log(
+                database.term,
+                database.voted_for,
+                applied,
+                len(records) - 1,
+                tail_term,
+                last_term=records[-1].term,
+            )
+        peers = {peer.address: self.readings[peer] for peer in node.peers}
+        is_absent = bool(database.faults["down"])
+        return Readings(log, is_absent, self.readings[node], peers, self.firewall.notes.copy())
+
+    # Hands
 
     def _take(self, action: actions.Action) -> None:
-        node, firewall = self.node, self.firewall
+        node = self.node
         match action:
             case actions.Kill():
                 node.kill_oned()
             case actions.Start():
                 node.gate.set()
-            case actions.DeleteRecords(first):
-                del node.database.log[first:]
-            case actions.LowerTerm(term, leader_id):
-                node.database.term, node.database.voted_for = term, leader_id
-            case actions.Isolate(address):
-                firewall.isolated.add(address)
-            case actions.Readmit(address):
-                firewall.isolated.discard(address)
-            case actions.RefuseCalls(addresses):
-                firewall.refused = addresses
-            case actions.Close() | actions.Open():
-                firewall.is_closed = isinstance(action, actions.Close)
+            case actions.SetTerm(term, voted_for) if not node.database.faults["locked"]:
+                node.database.term, node.database.voted_for = term, voted_for
+            case actions.Postpone(term, leader_id):
+                self._call_own(lambda oned: oned.hear(term, leader_id))
+            case actions.BeginTerm():
+                self._call_own(lambda oned: oned.answer_write(0))
+            case actions.Reconnect(address):
+                node.reset_connections(next(one for one in node.peers if one.address == address))
+            case actions.SetFilter(wanted):
+                self.firewall.filter = wanted
+            case actions.EndProtection():
+                self.firewall.has_led = False
+            case actions.Report(problem):
+                self.problem = problem
             case actions.TakeAddresses():
                 node.take_vip()
             case actions.DropAddresses():
                 node.has_vip = False
+
+    def _call_own(self, method: object) -> None:
+        node = self.node
+        if node.oned is not None and node.oned.is_listening:
+            node.accept(node.logged_in(method))

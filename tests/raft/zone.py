@@ -1,5 +1,6 @@
 """The machines of a zone, with systemd's restarts, and the clients that write to them."""
 
+import itertools
 import math
 import random
 from collections import defaultdict
@@ -9,12 +10,13 @@ from typing import Protocol
 from tests.raft.clock import Clock, Program, Signal, Thread
 from tests.raft.database import Database
 from tests.raft.network import Failure, Firewall, Network
-from tests.raft.oned import ELECTION_S, NO_TERM, Answer, Oned, Replicate, Vote
+from tests.raft.oned import ELECTION_S, Answer, Oned, Replicate, Vote
 
-from onebaton.supervisor.model import Role
+from onebaton.supervisor.model import NO_TERM, Role
 
 FIRST_TERM = 100
 RESTART_S, BOOT_S, XMLRPC_TIMEOUT_S, FORWARD_S = 5.0, 3.0, 1.0, 15.0
+TIMEOUT_STOP_S = 90.0
 #: After the start of ``oned``, Raft's timer starts, and then the API opens.
 TIMER_S, LISTEN_S = 3.0, (2.0, 9.0)
 
@@ -41,6 +43,7 @@ class Node:
         self.is_on, self.has_vip = True, False
         #: How many faults falsify its ``one_auth``, filter its supervisor, or cut its power.
         self.wrong_logins = self.filters = self.power_cuts = 0
+        self._listen_s = zone.dice.uniform(*LISTEN_S)
         self._served: dict[Signal, None] = {}
         self._grpc_calls: dict[Node, list[Signal]] = defaultdict(list)
         self._lost_calls: set[Node] = set()
@@ -69,7 +72,7 @@ class Node:
         yield TIMER_S
         while self.database.faults["down"] or self.database.faults["frozen"]:
             yield 1.0
-        self.run_oned(self.zone.dice.uniform(*LISTEN_S))
+        self.run_oned(self._listen_s)
 
     def run_oned(self, listens_after_s: float) -> Oned:
         def listen() -> Thread:
@@ -93,9 +96,23 @@ class Node:
         self.system.step(self._start_oned(RESTART_S))
 
     def restart_oned(self) -> None:
-        """``systemctl restart``."""
-        if self.oned is not None:
+        """``systemctl restart``. The unit kills a leader that the filter protects."""
+
+        def lose_patience(oned: Oned) -> Thread:
+            yield TIMEOUT_STOP_S
+            if self.oned is oned:
+                self.kill_oned()
+
+        if self.firewall.has_led:
+            self.kill_oned()
+        elif self.oned is not None:
             self.oned.terminate()
+            self.system.step(lose_patience(self.oned))
+
+    def note_database_end(self) -> None:
+        """As ``kill-follower`` in the image."""
+        if self.zone.supervisor is not None and not self.firewall.has_led:
+            self.kill_oned()
 
     def switch_off(self) -> None:
         self.power_cuts += 1
@@ -190,11 +207,11 @@ class Node:
     def forward(self, leader: "Node", write: int) -> Thread:
         if not self.firewall.lets_connect(leader):
             return False
-        serve = _serve_write(write)
+        serve = serve_write(write)
         return (yield from self.zone.network.call(self, leader, serve, FORWARD_S)) is True
 
 
-def _serve_write(write: int) -> Callable[[Oned], Thread]:
+def serve_write(write: int) -> Callable[[Oned], Thread]:
     def serve(oned: Oned) -> Thread:
         return (yield from oned.sql()) and (yield from oned.answer_write(write))
 
@@ -204,6 +221,7 @@ def _serve_write(write: int) -> Callable[[Oned], Thread]:
 class Zone:
     """It begins with a leader, and all servers in step.
 
+    :param timing: another number gives the same faults other latencies, timers and writes.
     :ivar acknowledged: the time at which the client of each write was told of its success.
     :ivar unreplicated: those writes that no majority had at that time.
     :ivar failed_updates: the cause, for each write that ``oned`` has logged an error for.
@@ -216,13 +234,14 @@ class Zone:
         supervisor: type[Supervisor] | None,
         *,
         has_grpc: bool,
+        timing: int = 0,
         election_s: float = ELECTION_S,
     ) -> None:
         self.clock, self.supervisor = Clock(), supervisor
         self.has_grpc, self.election_s = has_grpc, election_s
         # Until a supervisor acts, a zone without one takes the same course.
         self.dice, self.supervisors_dice, self._clients_dice = (
-            random.Random(3 * seed + number)  # noqa: S311 - dice that can be thrown again
+            random.Random(f"{seed} {timing} {number}")  # noqa: S311 - dice that can be thrown again
             for number in range(3)
         )
         self.network = Network(self.clock, lambda: 0.001 + self.dice.expovariate(100))
@@ -231,8 +250,8 @@ class Zone:
         self.unreplicated: list[int] = []
         self.failed_updates: dict[int, str] = {}
         self.events: list[tuple[float, str]] = []
-        self._writes = 0
-        first = self.dice.randrange(size)
+        self.writes = itertools.count(1)
+        first = seed % size
         self.nodes = [Node(self, number, first) for number in range(size)]
         #: The first leader, and then the others.
         self.by_role = self.nodes[first:] + self.nodes[:first]
@@ -257,14 +276,14 @@ class Zone:
                 self.network.step(self.write(direct if is_direct else None))
 
     def write(self, node: Node | None = None) -> Thread:
-        self._writes = write = self._writes + 1
+        write = next(self.writes)
         holders = (one for one in (self.announced, *self.nodes) if one.has_vip)
         node = node or next(holders, None)
         if node is None or node.oned is None or not node.oned.is_listening:
             return
         if (
             len(node.oned.connections.queue) < 15
-            and (yield node.accept(_serve_write(write))) is True
+            and (yield node.accept(serve_write(write))) is True
         ):
             self.acknowledged[write] = self.clock.now
             copies = sum(

@@ -80,6 +80,7 @@ class NodeSetup(NodeChanges):
                 database=config.database.name,
                 election_timeout_ms=election_timeout_ms,
                 vips={vip.cidr: vip.interface for vip in config.zone.vips},
+                broadcast_timeout_ms=config.oned.broadcast_timeout_ms,
             ).to_json(),
         ]
         _grant_access(self._db(host), config.database.user, password)

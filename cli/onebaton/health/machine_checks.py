@@ -1,6 +1,7 @@
 """The doctor's checks of the machines."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 from datetime import UTC, datetime
 
 from onebaton.config.inventory import is_accepted
@@ -53,6 +54,17 @@ def machines(case: DoctorInputs) -> Iterator[Finding]:
     yield from from_gate(gates.machines_inspected(situation), *down)
     yield from case.not_examined()
     yield seen(f"examined: {', '.join(case.machines)}")
+
+
+@check("supervisors", because="without its supervisor, a node can lose writes in a network fault")
+def supervisors(case: DoctorInputs) -> Iterator[Finding]:
+    """No supervisor reports that it cannot do its job."""
+    yield from from_gate(gates.supervisors_ready(case.situation))
+    for member in case.members:
+        if member.facts is not None and (problem := member.facts.supervisor_problem):
+            found = gates.supervisor_finding(member.server.name, problem)
+            yield replace(found, verdict=Verdict.WARNING)
+    yield seen("none reports a problem")
 
 
 @check("hooks", because="a hook with a wrong interface leaves the zone without its address")

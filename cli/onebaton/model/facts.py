@@ -120,6 +120,7 @@ class FrontEndFacts:
     :param down_services: the leader's units that do not run, if it holds the virtual IP.
     :param supervisor: ``None`` in a prediction.
     :param is_start_pending: ``oned`` is about to start, or waits for the supervisor.
+    :param supervisor_problem: why a running supervisor cannot do its job.
     :param supervisor_actions: the time and the text of the latest ones.
     """
 
@@ -150,6 +151,7 @@ class FrontEndFacts:
     service_ports: tuple[tuple[str, int], ...] = ()
     down_services: tuple[str, ...] = ()
     supervisor: SupervisorState | None = None
+    supervisor_problem: str = ""
     is_start_pending: bool = False
     supervisor_actions: tuple[tuple[float, str], ...] = ()
 

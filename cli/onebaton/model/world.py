@@ -148,12 +148,13 @@ class World:
 
     @property
     def stalled_leader(self) -> Member | None:
-        """The server that leads and holds the virtual IP, if too few others follow for a quorum.
+        """The server that leads, if too few others follow for a quorum.
 
-        Its API hangs after a few writes, so it may be identifiable only over ssh
-        (docs/opennebula.md, "A leader without a quorum").
+        Its API hangs after a few writes, so it may be identifiable only by its virtual IP
+        (docs/opennebula.md, "A leader without a quorum"). Its supervisor may have removed that.
         """
         holders = [m for m in self.members if m.facts is not None and m.facts.holds_vip]
+        holders = holders or [m for m in self.members if m.is_leader]
         if len(holders) != 1 or any(m.is_leader for m in self.members if m is not holders[0]):
             return None
         holder = holders[0]

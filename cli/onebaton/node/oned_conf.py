@@ -43,7 +43,13 @@ OWNED = {
     ),
 }
 #: Values of other attributes of these statements, unless an operator or the image sets them.
-DEFAULTS = {"DB/CONNECTIONS": "25", "DB/COMPARE_BINARY": "no", "RAFT/LOG_PURGE_TIMEOUT": "60"}
+DEFAULTS = {
+    "DB/CONNECTIONS": "25",
+    "DB/COMPARE_BINARY": "no",
+    # At this limit a leader would step down, and acknowledge its waiting writes.
+    "DB/ERRORS_LIMIT": "-1",
+    "RAFT/LOG_PURGE_TIMEOUT": "60",
+}
 
 
 class ConfigSyntaxError(StepFailedError):

@@ -34,6 +34,9 @@ def list_actions(world: World, now: float) -> tuple[ActionRow, ...]:
 def list_failing(world: World) -> Iterator[str]:
     if names := _name_nodes(world, SupervisorState.FAILING):
         yield f"the supervisor fails on {names}: read `journalctl -u {UNIT}` there"
+    for member in world.members:
+        if member.facts is not None and (problem := member.facts.supervisor_problem):
+            yield f"the supervisor on {member.server.name} cannot do its job: {problem}"
 
 
 def describe_supervisors(world: World) -> Iterator[str]:

@@ -468,6 +468,22 @@ def seeds_replaceable(situation: Situation) -> Iterator[Finding]:
             )
 
 
+def supervisors_ready(situation: Situation) -> Iterator[Finding]:
+    """No node joins if its supervisor cannot protect it. A member may be replaced for that."""
+    for spec in situation.waiting:
+        if (facts := situation.facts_of(spec)) is not None and facts.supervisor_problem:
+            yield supervisor_finding(spec.name, facts.supervisor_problem)
+
+
+def supervisor_finding(name: str, problem: str) -> Finding:
+    return Finding(
+        "supervisor-unable",
+        f"the supervisor on {name} cannot do its job",
+        problem,
+        "Correct that. The supervisor notices it within a minute.",
+    )
+
+
 # The desired image
 
 
@@ -714,6 +730,7 @@ GATES: tuple[Gate, ...] = (
     no_strays,
     no_bound_objects,
     seeds_replaceable,
+    supervisors_ready,
 )
 
 

@@ -5,16 +5,14 @@ import socket
 import sys
 import time
 
-from onebaton.supervisor import actions, programs
-from onebaton.supervisor.database import DownError, UnreadableError
-from onebaton.supervisor.firewall import Firewall, Rules
+from onebaton.supervisor import actions, api, programs
+from onebaton.supervisor.database import AbsentError, UnreadableError
 from onebaton.supervisor.machine import Machine
 from onebaton.supervisor.observer import Observer
 from onebaton.supervisor.rules import decide
-from onebaton.supervisor.schedule import Schedule
+from onebaton.supervisor.schedule import STANDSTILL_S, Schedule
 from onebaton.supervisor.settings import (
     ALIVE,
-    GATE,
     HIDING_SCRIPT,
     MAY_HAVE_LED,
     RECENT_ACTIONS,
@@ -22,8 +20,6 @@ from onebaton.supervisor.settings import (
 )
 
 TICK_S = 0.25
-#: A longer pause between two observations means that the supervisor or its machine stood still.
-STANDSTILL_S = 2.0
 KEPT_ACTIONS = 20
 #: Priorities of the journal.
 CRITICAL, ERROR, NOTICE = 2, 3, 5
@@ -35,22 +31,16 @@ def main() -> None:
         MAY_HAVE_LED.touch()
     _notify("READY=1")
     while True:
-        if (settings := Settings.read()) is not None:
-            _supervise(settings)
-        else:
-            GATE.unlink(missing_ok=True)
-            _end_round()
-            time.sleep(1)
+        _supervise(Settings.read())
 
 
 def _supervise(settings: Settings) -> None:
     """Returns when the settings have changed."""
-    machine, schedule, last = Machine(settings, Firewall()), Schedule(), time.monotonic()
+    machine, schedule, last = Machine(settings), Schedule(), time.monotonic()
     observer = Observer(machine, last)
     while Settings.read() == settings:
         now = time.monotonic()
         if now - last > STANDSTILL_S:
-            observer.wake(now)
             schedule.restart_waits()
         last = now
         seen = observer.observe(now)
@@ -62,16 +52,17 @@ def _supervise(settings: Settings) -> None:
         time.sleep(TICK_S)
     observer.close()
     machine.database.close()
-    if machine.firewall.rules.counted:
-        machine.firewall.write(Rules())
 
 
 def _take(machine: Machine, action: actions.Action) -> None:
-    text, priority = str(action), CRITICAL if isinstance(action, actions.RaiseAlarm) else NOTICE
+    is_critical = isinstance(action, actions.RaiseAlarm | actions.ReportFailedUpdate)
+    text, priority = str(action), CRITICAL if is_critical else NOTICE
     try:
         machine.take(action)
-    except (*programs.ERRORS, DownError, UnreadableError) as error:
+    except (*programs.ERRORS, *api.ERRORS, AbsentError, UnreadableError) as error:
         text, priority = f"{text}; that failed: {type(error).__name__} {error}", ERROR
+    if action.is_quiet and priority != ERROR:
+        return
     sys.stderr.write(f"<{priority}>{text}\n")
     earlier = RECENT_ACTIONS.read_text().splitlines() if RECENT_ACTIONS.exists() else []
     lines = [*earlier, f"{time.time():.0f} {text}"][-KEPT_ACTIONS:]

@@ -3,6 +3,8 @@
 from dataclasses import dataclass, field
 from typing import ClassVar
 
+from onebaton.supervisor.model import Filter
+
 
 @dataclass(frozen=True, slots=True)
 class Action:
@@ -15,6 +17,10 @@ class Action:
     what: ClassVar[str]
     #: If it is asked for again and again, the pauses between its repetitions grow.
     backs_off: ClassVar[bool] = False
+    #: The next observation shows its effect, so it needs no pause before a repetition.
+    is_instant: ClassVar[bool] = False
+    #: It belongs to every boot or election, so it is logged only if it fails.
+    is_quiet: ClassVar[bool] = False
 
     reason: str = field(kw_only=True)
     after_s: float = field(default=0.0, kw_only=True)
@@ -61,55 +67,67 @@ class Reload(Action):
 
 
 @dataclass(frozen=True, slots=True)
-class DeleteRecords(Action):
-    what = "deleting the unapplied log records from {self.first} on"
+class SetTerm(Action):
+    what = "setting the stored term to {self.term}"
 
-    first: int
+    term: int
+    voted_for: int
 
 
 @dataclass(frozen=True, slots=True)
-class LowerTerm(Action):
-    what = "returning to term {self.term}"
+class Postpone(Action):
+    """Restart ``oned``'s election timer, and name the leader that it forwards calls to."""
+
+    what = "postponing oned's candidacy"
 
     term: int
     leader_id: int
 
 
 @dataclass(frozen=True, slots=True)
-class Isolate(Action):
-    what = "blocking Raft's calls from and to {self.address}"
+class BeginTerm(Action):
+    what = "writing a record that changes nothing"
+    is_quiet = True
+
+
+@dataclass(frozen=True, slots=True)
+class Reconnect(Action):
+    what = "closing oned's gRPC connections to {self.address}"
+    backs_off = True
 
     address: str
 
 
 @dataclass(frozen=True, slots=True)
-class Readmit(Action):
-    what = "allowing Raft's calls from and to {self.address}"
-
-    address: str
-
-
-@dataclass(frozen=True, slots=True)
-class RefuseCalls(Action):
-    """These addresses replace the earlier ones."""
-
-    what = "refusing oned's calls to {self.listed}"
-
-    addresses: frozenset[str]
-
-    @property
-    def listed(self) -> str:
-        return ", ".join(sorted(self.addresses)) or "no server"
+class LoadFilter(Action):
+    what = "loading the packet filter"
+    backs_off = is_quiet = True
 
 
 @dataclass(frozen=True, slots=True)
-class Close(Action):
-    what = "refusing the other servers' calls"
+class SetFilter(Action):
+    what = "changing the packet filter"
+    is_instant = is_quiet = True
+
+    filter: Filter
 
 
 @dataclass(frozen=True, slots=True)
-class Open(Action):
-    what = "accepting the other servers' calls"
+class EndProtection(Action):
+    what = "letting other leaders and candidates call this server"
+    is_instant = is_quiet = True
+
+
+@dataclass(frozen=True, slots=True)
+class Report(Action):
+    what = "reporting the supervisor's state"
+
+    problem: str
+
+
+@dataclass(frozen=True, slots=True)
+class ReportFailedUpdate(Action):
+    what = "oned may have acknowledged a write that it has not stored"
 
 
 @dataclass(frozen=True, slots=True)

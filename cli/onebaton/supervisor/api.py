@@ -1,66 +1,90 @@
-"""Calls an ``oned`` from a privileged port, which ``firewall.py`` never blocks."""
+"""Calls an ``oned`` by XML-RPC."""
 
-import errno
-import itertools
+import contextlib
 import socket
 import xmlrpc.client
 from pathlib import Path
 from xml.etree import ElementTree
+from xml.sax.saxutils import escape
 
-from onebaton.supervisor.model import Role, Status
+from onebaton.supervisor.model import Presence, Role, Status
 
 ONE_AUTH = Path("/var/lib/one/.one/one_auth")
-CONNECT_S, ANSWER_S = 0.9, 5.0
-#: All but a refusal, which is a ``ConnectionRefusedError``, mean that the answer is unknown.
+CONNECT_S, PING_S = 0.9, 2.0
+#: Long, because a call that is given up still keeps a connection of a server that is blocked.
+STATUS_S = 600.0
+#: The supervisor's own server does not delay a round for longer.
+SENDING_S = 0.3
+#: TCP gives up on a machine that acknowledges nothing for this long.
+_SILENCE_MS = 3000
+#: All of them mean that the answer is unknown.
 ERRORS = (OSError, ValueError, SyntaxError, xmlrpc.client.Error)
-#: NFS takes its ports from 665 on.
-_PORTS = itertools.cycle(range(200, 600))
+_NO_CHANGE = "UPDATE pool_control SET last_oid = 0 WHERE tablename = ''"
 
 
 class DeniedError(ValueError):
     """The server answers with an error, for instance while oneadmin's password is being changed."""
 
 
-def ping(address: str, port: int) -> None:
-    """Raise an error unless the server answers. This call needs no login and no database."""
-    _post(address, port, xmlrpc.client.dumps(("ping",), "system.methodExist"))
+def ping(address: str, port: int) -> Presence:
+    """This call needs no login and no database, and is not logged."""
+    try:
+        connection = _connect(address, port)
+    except ConnectionRefusedError:
+        return Presence.REFUSES
+    except OSError:
+        return Presence.UNREACHABLE
+    try:
+        _post(connection, "system.methodExist", ["<string>ping</string>"], PING_S)
+    except ERRORS:
+        return Presence.HANGS
+    return Presence.ANSWERS
 
 
 def read_status(address: str, port: int) -> Status:
-    answer = _call(address, port, "one.zone.raftstatus")
-    names = ("SERVER_ID", "STATE", "TERM", "COMMIT", "LOG_TERM")
-    server_id, role, *numbers = (int(answer.findtext(name, "")) for name in names)
-    return Status(server_id, Role(role), *numbers)
-
-
-def read_terms(address: str, port: int, first: int, count: int) -> dict[int, int]:
-    """The term of each record in the leader's log, by index."""
-    query = (
-        f"SELECT log_index, term FROM logdb WHERE log_index >= {first:d} "  # noqa: S608 - numbers
-        f"AND log_index < {2**64 - 1} ORDER BY log_index LIMIT {count:d}"
-    )
-    result = _call(address, port, "one.system.sqlquery", query).find("RESULT")
-    if result is None:
-        raise ValueError("the answer has no result")
-    return {int(index.text or ""): int(term.text or "") for index, term in result}
-
-
-def _call(address: str, port: int, method: str, *parameters: str) -> ElementTree.Element:
-    session = ONE_AUTH.read_text().partition("\n")[0]
-    body = _post(address, port, xmlrpc.client.dumps((session, *parameters), method))
+    body = _call(address, port, "one.zone.raftstatus", [], STATUS_S)
     match xmlrpc.client.loads(body.decode())[0]:
         case ([True, str(text), *_],):
-            return ElementTree.fromstring(text)  # noqa: S314 - from a server of the zone
-    raise DeniedError(method)
+            answer = ElementTree.fromstring(text)  # noqa: S314 - from a server of the zone
+            names = ("SERVER_ID", "STATE", "TERM", "LOG_INDEX", "LOG_TERM")
+            server_id, role, *numbers = (int(answer.findtext(name, "")) for name in names)
+            return Status(server_id, Role(role), *numbers)
+    raise DeniedError
 
 
-def _post(address: str, port: int, request: str) -> bytes:
-    content = request.encode()
+def restart_election_timer(port: int, term: int, leader_id: int) -> None:
+    """Send a record without a statement. Unlike a heartbeat, it does not touch the log."""
+    numbers = zip(["i4", "i8"] * 4, (leader_id, 0, term, 1, 0, 0, 0, -1), strict=True)
+    values = [f"<{kind}>{number:d}</{kind}>" for kind, number in numbers]
+    with contextlib.suppress(TimeoutError):
+        _call("127.0.0.1", port, "one.zone.replicate", [*values, "<string></string>"], SENDING_S)
+
+
+def write_empty_record(port: int) -> None:
+    values = [f"<string>{_NO_CHANGE}</string>", "<boolean>0</boolean>"]
+    with contextlib.suppress(TimeoutError):
+        _call("127.0.0.1", port, "one.system.sql", values, SENDING_S)
+
+
+def _call(address: str, port: int, method: str, values: list[str], timeout_s: float) -> bytes:
+    session = escape(ONE_AUTH.read_text().partition("\n")[0])
+    return _post(
+        _connect(address, port), method, [f"<string>{session}</string>", *values], timeout_s
+    )
+
+
+def _post(connection: socket.socket, method: str, values: list[str], timeout_s: float) -> bytes:
+    """``xmlrpc.client`` cannot write the type ``i8``, which ``oned`` insists on."""
+    parameters = "".join(f"<param><value>{value}</value></param>" for value in values)
+    content = (
+        f'<?xml version="1.0"?><methodCall><methodName>{method}</methodName>'
+        f"<params>{parameters}</params></methodCall>"
+    ).encode()
     head = (
         f"POST /RPC2 HTTP/1.0\r\nContent-Type: text/xml\r\nContent-Length: {len(content)}\r\n\r\n"
     )
-    with _connect(address, port) as connection, connection.makefile("rb") as stream:
-        connection.settimeout(ANSWER_S)
+    with connection, connection.makefile("rb") as stream:
+        connection.settimeout(timeout_s)
         connection.sendall(head.encode() + content)
         answer = stream.read()
     if not answer.startswith(b"HTTP/"):
@@ -69,10 +93,12 @@ def _post(address: str, port: int, request: str) -> bytes:
 
 
 def _connect(address: str, port: int) -> socket.socket:
-    for own_port in itertools.islice(_PORTS, 50):
-        try:
-            return socket.create_connection((address, port), CONNECT_S, ("", own_port))
-        except OSError as error:
-            if error.errno not in (errno.EADDRINUSE, errno.EADDRNOTAVAIL):
-                raise
-    raise OSError(errno.EADDRINUSE, "no privileged port is free")
+    connection = socket.create_connection((address, port), CONNECT_S)
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    for option, value in (
+        (socket.TCP_KEEPIDLE, 1),
+        (socket.TCP_KEEPINTVL, 1),
+        (socket.TCP_USER_TIMEOUT, _SILENCE_MS),
+    ):
+        connection.setsockopt(socket.IPPROTO_TCP, option, value)
+    return connection

@@ -12,10 +12,8 @@ SOCKET = "/run/mysqld/mysqld.sock"
 TIMEOUT_S = 10
 #: A row with this index is no record.
 NO_INDEX = 2**64 - 1
-#: Of a longer tail, only the beginning is compared.
-MAX_TAIL = 1000
-#: The client's numbers for a server that is gone or does not answer.
-_NO_SERVER = (2003, 2006, 2013)
+#: The client's number for a socket that no server listens at.
+_NO_SERVER = 2003
 
 _STATE = """
 SELECT (SELECT body FROM system_attributes WHERE name = 'RAFT_STATE'),
@@ -23,23 +21,22 @@ SELECT (SELECT body FROM system_attributes WHERE name = 'RAFT_STATE'),
        (SELECT MAX(log_index) FROM logdb WHERE applied = 1 AND log_index < %s),
        (SELECT MAX(log_index) FROM logdb WHERE log_index < %s),
        (SELECT term FROM logdb WHERE log_index < %s ORDER BY log_index DESC LIMIT 1)"""
-_TAIL = """
-SELECT log_index, term FROM logdb WHERE log_index > %s AND log_index < %s
-ORDER BY log_index LIMIT %s"""
+_TAIL_TERM = """
+SELECT term FROM logdb WHERE log_index > %s AND log_index < %s ORDER BY log_index LIMIT 1"""
 # A record that was only received twice has the same mark, but is seldom the first of its term.
 _SKIPPED = """
-SELECT 1 FROM logdb AS marked LEFT JOIN logdb AS previous
+SELECT 1 FROM logdb AS marked JOIN logdb AS previous
   ON previous.log_index = GREATEST(marked.log_index, 1) - 1
 WHERE marked.applied = 0 AND marked.log_index BETWEEN 1 AND %s
-  AND NOT previous.term <=> marked.term LIMIT 1"""
+  AND previous.term <> marked.term LIMIT 1"""
 
 
-class DownError(Exception):
-    """MariaDB does not run, or does not answer."""
+class AbsentError(Exception):
+    """MariaDB does not run."""
 
 
 class UnreadableError(Exception):
-    """MariaDB answers, but has no zone that can be read."""
+    """MariaDB does not answer in time, or has no zone that can be read."""
 
 
 class Database:
@@ -62,18 +59,10 @@ class Database:
             }
         except (SyntaxError, TypeError, ValueError) as error:
             raise UnreadableError from error
-        tail_term = next(iter(self.read_tail(applied, 1).values()), None)
+        tail_term = next((term for (term,) in self._run(_TAIL_TERM, applied, NO_INDEX)), None)
         has_skipped = bool(self._run(_SKIPPED, applied))
         log = Log(term, voted_for, applied, last or 0, tail_term, has_skipped, last_term or 0)
         return log, servers
-
-    def read_tail(self, last_applied: int, count: int = MAX_TAIL) -> dict[int, int]:
-        """The term of each record after that one, by index."""
-        return dict(self._run(_TAIL, last_applied, NO_INDEX, count))
-
-    def delete_records(self, first: int) -> None:
-        statement = "DELETE FROM logdb WHERE log_index >= %s AND log_index < %s AND applied = 0"
-        self._run(statement, first, NO_INDEX)
 
     def write_term(self, term: int, voted_for: int) -> None:
         body = f"<TEMPLATE><TERM>{term:d}</TERM><VOTEDFOR>{voted_for:d}</VOTEDFOR></TEMPLATE>"
@@ -91,6 +80,8 @@ class Database:
                 user="root",
                 database=self._name,
                 autocommit=True,
+                # A write that was given up must not take effect when a dump ends.
+                init_command="SET lock_wait_timeout = 1, innodb_lock_wait_timeout = 1",
                 connect_timeout=TIMEOUT_S,
                 read_timeout=TIMEOUT_S,
                 write_timeout=TIMEOUT_S,
@@ -101,4 +92,4 @@ class Database:
         except pymysql.Error as error:
             self.close()
             number = error.args[0] if error.args else None
-            raise (DownError if number in _NO_SERVER else UnreadableError)(number) from None
+            raise (AbsentError if number == _NO_SERVER else UnreadableError)(number) from None

@@ -6,10 +6,10 @@ import signal
 import time
 from pathlib import Path
 
-from onebaton.supervisor import actions, programs
+from onebaton.supervisor import actions, api, programs
 from onebaton.supervisor.database import Database
 from onebaton.supervisor.firewall import Firewall
-from onebaton.supervisor.settings import GATE, HIDING_SCRIPT, YIELDED, Settings
+from onebaton.supervisor.settings import GATE, HIDING_SCRIPT, PROBLEM, YIELDED, Settings
 from onebaton.supervisor.units import HOOK_MANAGER, ONED, is_at_gate, read_units
 
 #: ``onebaton doctor`` shows it: a failed upload is deleted, and leaves no other trace.
@@ -18,8 +18,8 @@ UPLOADS = "/var/tmp"  # noqa: S108 - only measured
 
 
 class Machine:
-    def __init__(self, settings: Settings, firewall: Firewall) -> None:
-        self.settings, self.firewall = settings, firewall
+    def __init__(self, settings: Settings) -> None:
+        self.settings, self.firewall = settings, Firewall(settings)
         self.database = Database(settings.database)
         self._hiding: programs.Child | None = None
         self._announcing: list[programs.Child] = []
@@ -29,7 +29,6 @@ class Machine:
         return self._hiding is not None and self._hiding.poll() is None
 
     def take(self, action: actions.Action) -> None:  # noqa: PLR0912 - one case for each action
-        isolated = self.firewall.rules.isolated
         match action:
             case actions.Kill():
                 _kill_oned()
@@ -42,18 +41,22 @@ class Machine:
                 programs.run("systemctl", "kill", "--signal=KILL", ONED, check=False)
             case actions.Reload():
                 programs.run("systemctl", "daemon-reload")
-            case actions.DeleteRecords(first) if is_at_gate():
-                self.database.delete_records(first)
-            case actions.LowerTerm(term, leader_id) if is_at_gate():
-                self.database.write_term(term, leader_id)
-            case actions.Isolate(address):
-                self.firewall.change(isolated=isolated | {address})
-            case actions.Readmit(address):
-                self.firewall.change(isolated=isolated - {address})
-            case actions.RefuseCalls(addresses):
-                self.firewall.change(refused=addresses)
-            case actions.Close() | actions.Open():
-                self.firewall.change(is_closed=isinstance(action, actions.Close))
+            case actions.SetTerm(term, voted_for) if is_at_gate():
+                self.database.write_term(term, voted_for)
+            case actions.Postpone(term, leader_id):
+                api.restart_election_timer(self.settings.port, term, leader_id)
+            case actions.BeginTerm():
+                api.write_empty_record(self.settings.port)
+            case actions.Reconnect(address):
+                programs.run("ss", "--kill", "--tcp", "dst", f"{address}:{self.settings.grpc_port}")
+            case actions.LoadFilter():
+                self.firewall.load()
+            case actions.SetFilter(wanted):
+                self.firewall.load(wanted)
+            case actions.EndProtection():
+                self.firewall.end_protection()
+            case actions.Report(problem):
+                PROBLEM.write_text(problem)
             case actions.TakeAddresses():
                 for vip, interface in self.settings.vips.items():
                     programs.run("ip", "address", "replace", vip, "dev", interface)

@@ -20,42 +20,45 @@ class Role(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """What a server says of itself.
-
-    :param commit: it knows that a majority has the records up to this one.
-    :param log_term: the term of its last record.
-    """
+    """What a server says of itself, and of its last record."""
 
     server_id: int
     role: Role
     term: int
-    commit: int = 0
-    log_term: int = 0
+    last_index: int = 0
+    last_term: int = 0
+
+
+class Presence(Enum):
+    """The result of a call that needs neither a login nor the database."""
+
+    UNKNOWN = auto()
+    ANSWERS = auto()
+    #: Its machine runs, but no ``oned`` listens there.
+    REFUSES = auto()
+    #: Its machine accepts the connection, but ``oned`` is frozen or has no free connection.
+    HANGS = auto()
+    UNREACHABLE = auto()
 
 
 @dataclass(frozen=True, slots=True)
 class Peer:
     """Another server of the zone.
 
-    :param status: ``None`` without a fresh answer.
-    :param is_refusing: its machine runs, but no ``oned`` listens there.
-    :param absent_s: since its last answer, its last refusal, and its last packet to this server.
-    :param is_isolated: this node's ``oned`` neither calls it nor hears it.
-    :param is_denying: its ``oned`` answers, but does not tell its status.
+    :param status: ``None`` without a fresh answer. A settled supervisor does not ask.
+    :param unconfirmed_s: since it last accepted a heartbeat or a record of this node's ``oned``.
     :param has_returned: it was silent in the previous observation, and is not in this one.
     """
 
     address: str
+    presence: Presence = Presence.ANSWERS
     status: Status | None = None
-    is_refusing: bool = False
-    absent_s: float = 0.0
-    is_isolated: bool = False
-    is_denying: bool = False
+    unconfirmed_s: float = 0.0
     has_returned: bool = False
 
     @property
     def is_silent(self) -> bool:
-        return self.status is None and not (self.is_refusing or self.is_denying)
+        return self.presence in (Presence.HANGS, Presence.UNREACHABLE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,13 +81,22 @@ class Log:
 
 
 @dataclass(frozen=True, slots=True)
-class Comparison:
-    """The tail against the leader's log.
+class Filter:
+    """The parameters of the packet filter, which ``firewall.py`` describes.
 
-    :param conflict: the first record of the tail that the zone has never accepted.
+    :param peers: only their packets are judged.
+    :param term: while this server leads, it gets only those refusals that name this term.
+    :param distrusted: their heartbeats are rejected, except those of ``trusted_term``.
+    :param refused: this node's ``oned`` cannot call them.
+    :param is_closed: no call of Raft reaches it, and no success of an earlier one leaves it.
     """
 
-    conflict: int | None
+    peers: frozenset[str] = frozenset()
+    term: int = 0
+    distrusted: frozenset[str] = frozenset()
+    trusted_term: int = 0
+    refused: frozenset[str] = frozenset()
+    is_closed: bool = False
 
 
 class Mode(Enum):
@@ -101,46 +113,36 @@ class Process(Enum):
     #: A start of the unit waits for the supervisor.
     AT_GATE = auto()
     RUNNING = auto()
-    #: It was stopped by a signal.
-    SUSPENDED = auto()
     #: It has ended, and systemd has yet to notice.
     ENDED = auto()
 
 
 @dataclass(frozen=True, slots=True)
-class Observation:
-    """One look. A duration never includes time in which the supervisor itself stood still.
+class Node:
+    """The supervisor's own machine.
 
-    :param is_listening: the port of this node's ``oned`` is open, or does not answer at all.
-    :param log: ``None`` if the database has not answered lately.
-    :param peers: empty if they are unknown, or if the zone does not list this server.
-    :param comparison: made only before ``oned`` listens, with a leader of a later term.
-    :param database_down_s: for how long MariaDB has not answered.
-    :param idle_s: since the last record was applied.
-    :param leaderless_s: for how long this running server has seen no leader with a majority.
+    :param filter: ``None`` if it is not loaded; ``filter_error`` then says why, after an attempt.
+    :param has_led: this run of ``oned`` has sent a heartbeat, so the filter protects it.
+    :param has_failed_update: since the last look, a leader has logged a write that it gave up.
     :param has_any_address: of the virtual IPs; ``has_all_addresses`` likewise.
     :param missing_services: units that a leader needs, and that do not run.
     :param running_services: units that only a leader may run.
     :param is_successor: a planned step has chosen it as the next leader, and runs its services.
     :param has_yielded: it has stepped down for a skipped record, or onebaton has compared its data.
     :param may_have_led: it has led or booted since it last hid its disks.
-    :param refused: the servers that this node's ``oned`` cannot call, besides the isolated ones.
-    :param is_closed: no other server can call this node's ``oned``.
+    :param problem: what the supervisor has last reported of itself.
     """
 
     mode: Mode
     address: str
     server_id: int
     election_s: float
+    heartbeat_s: float
     process: Process
-    status: Status | None = None
-    is_listening: bool = False
-    log: Log | None = None
-    peers: tuple[Peer, ...] = ()
-    comparison: Comparison | None = None
-    database_down_s: float = 0.0
-    idle_s: float = 0.0
-    leaderless_s: float = 0.0
+    filter: Filter | None = Filter()
+    filter_error: str = ""
+    has_led: bool = False
+    has_failed_update: bool = False
     free_mib: int | None = None
     has_any_address: bool = False
     has_all_addresses: bool = False
@@ -150,8 +152,39 @@ class Observation:
     has_yielded: bool = False
     may_have_led: bool = False
     is_hiding: bool = False
-    refused: frozenset[str] = frozenset()
-    is_closed: bool = False
+    problem: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Observation:
+    """One look. The durations come from Raft's own packets, which the kernel notes.
+
+    :param is_listening: the port of this node's ``oned`` is open, or does not answer at all.
+    :param is_blocked: ``oned`` does not tell its status, because it waits for its database.
+    :param is_denied: ``oned`` refuses the login in ``one_auth``.
+    :param log: ``None`` if the database has not answered lately.
+    :param is_database_absent: MariaDB does not run. One that is only slow is not absent.
+    :param peers: empty if they are unknown, or if the zone does not list this server.
+    :param has_foreign_peers: the zone lists servers that cannot be called by HTTP and IPv4.
+    :param unheard_s: since ``oned`` last accepted a call of Raft, or began to listen.
+    :param unchallenged_s: since the filter last kept something from this leader.
+    :param is_rejecting: the filter has just rejected a distrusted heartbeat.
+    :param stalled_s: for how long the tail's first record has been waiting.
+    """
+
+    node: Node
+    status: Status | None = None
+    is_listening: bool = False
+    is_blocked: bool = False
+    is_denied: bool = False
+    log: Log | None = None
+    is_database_absent: bool = False
+    peers: tuple[Peer, ...] = ()
+    has_foreign_peers: bool = False
+    unheard_s: float = 0.0
+    unchallenged_s: float = float("inf")
+    is_rejecting: bool = False
+    stalled_s: float = 0.0
 
     @property
     def majority(self) -> int:
@@ -167,24 +200,39 @@ class Observation:
         return self.status.role if self.status is not None else None
 
     @property
-    def statuses(self) -> dict[str, Status]:
-        """The fresh answers by address, including this server's own."""
-        found = {peer.address: peer.status for peer in self.peers} | {self.address: self.status}
-        return {address: status for address, status in found.items() if status is not None}
+    def leads(self) -> bool:
+        return self.node.process is Process.RUNNING and (
+            self.node.has_led or self.role is Role.LEADER
+        )
 
     @property
-    def roles(self) -> set[Role]:
-        return {status.role for status in self.statuses.values()}
+    def term(self) -> int:
+        """A new term is stored only after ``oned`` has taken it."""
+        return max(one.term if one is not None else 0 for one in (self.status, self.log))
 
-    def find_leader(self, *, without: str = "") -> tuple[str, Status] | None:
-        """The server that a majority follows, even without the one at that address."""
-        statuses = {at: one for at, one in self.statuses.items() if at != without}
-        for address, status in statuses.items():
-            in_step = [
-                other
-                for other in statuses.values()
-                if other.term == status.term and other.role is not Role.CANDIDATE
-            ]
-            if status.role is Role.LEADER and len(in_step) >= self.majority:
-                return address, status
+    @property
+    def quiet_s(self) -> float:
+        """Two heartbeats are missing after so long."""
+        return 2.5 * self.node.heartbeat_s
+
+    @property
+    def no_quorum_s(self) -> float:
+        """Since a majority last confirmed this server as its leader."""
+        return sorted([0.0, *(peer.unconfirmed_s for peer in self.peers)])[self.majority - 1]
+
+    @property
+    def statuses(self) -> list[Status]:
+        """The fresh answers of the other servers."""
+        return [peer.status for peer in self.peers if peer.status is not None]
+
+    def find_leader(self, *, with_me: bool = False) -> Status | None:
+        """Another server that a majority follows."""
+        statuses = self.statuses
+        voters = [*statuses, self.status] if with_me and self.status is not None else statuses
+        for status in statuses:
+            in_step = sum(
+                one.term == status.term and one.role is not Role.CANDIDATE for one in voters
+            )
+            if status.role is Role.LEADER and in_step >= self.majority:
+                return status
         return None

@@ -5,6 +5,8 @@ from dataclasses import dataclass, field, replace
 
 from onebaton.supervisor.actions import Action, Wait
 
+#: A longer pause between two observations means that the supervisor or its machine stood still.
+STANDSTILL_S = 2.0
 #: No action is repeated sooner: the next observation may not show its effect yet.
 REPEAT_S = 2.0
 #: The pauses before the repetitions of an action that backs off. The last one stays.
@@ -28,7 +30,7 @@ class Schedule:
         for action, since in self._asked_since.items():
             if isinstance(action, Wait):
                 due += [] if action in before else [action]
-            elif now - since >= action.after_s and self._take(action, now):
+            elif now - since >= action.after_s and (action.is_instant or self._take(action, now)):
                 due.append(action)
         return due
 

@@ -1,7 +1,7 @@
 """The supervisor's files on a node, and what onebaton tells it of the zone."""
 
 import json
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Self
 
@@ -14,6 +14,9 @@ ALIVE = RUNTIME / "alive"
 GATE = RUNTIME / "gate"
 RECENT_ACTIONS = RUNTIME / "actions"
 YIELDED = RUNTIME / "yielded"
+#: Why the supervisor cannot do its job, while that is so.
+PROBLEM = RUNTIME / "problem"
+STORED_FILTER = RUNTIME / "filter.json"
 #: onebaton writes this script once the node belongs to a zone. The script removes ``MAY_HAVE_LED``.
 HIDING_SCRIPT = Path("/var/lib/onebaton/hide-disks")
 MAY_HAVE_LED = Path("/run/onebaton-may-have-led")
@@ -21,28 +24,26 @@ MAY_HAVE_LED = Path("/run/onebaton-may-have-led")
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """``vips`` has the interface of each ``ADDRESS/PREFIX``."""
+    """``vips`` has the interface of each ``ADDRESS/PREFIX``. A new node has the defaults."""
 
-    address: str
-    server_id: int
-    zone_id: int
-    port: int
-    grpc_port: int
-    database: str
-    election_timeout_ms: int
-    vips: dict[str, str]
+    address: str = ""
+    server_id: int = -1
+    zone_id: int = 0
+    port: int = 2633
+    grpc_port: int = 2634
+    database: str = ""
+    election_timeout_ms: int = 5000
+    vips: dict[str, str] = field(default_factory=dict)
+    broadcast_timeout_ms: int = 500
 
     def to_json(self) -> str:
         return json.dumps(asdict(self))
 
     @classmethod
-    def read(cls) -> Self | None:
-        """Read the node's settings.
-
-        ``None`` until the node is configured. A later onebaton may write further keys.
-        """
+    def read(cls) -> Self:
+        """Read the node's settings. Another version of onebaton may write other keys."""
         try:
             written = json.loads(SETTINGS.read_text())
         except FileNotFoundError:
-            return None
-        return cls(**{name: written[name] for name in cls.__dataclass_fields__})
+            return cls()
+        return cls(**{name: written[name] for name in written.keys() & cls.__dataclass_fields__})

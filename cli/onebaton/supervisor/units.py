@@ -51,11 +51,9 @@ class Units:
     def read_process(self) -> Process:
         if is_at_gate():
             return Process.AT_GATE
-        try:
-            state = Path(f"/proc/{self.pid}/stat").read_text().rpartition(") ")[2][:1]
-        except OSError:
-            return Process.ENDED if self.is_stopping else Process.NONE
-        return Process.SUSPENDED if state == "T" else Process.RUNNING
+        if Path("/proc", str(self.pid)).exists():
+            return Process.RUNNING
+        return Process.ENDED if self.is_stopping else Process.NONE
 
 
 def read_units() -> Units:

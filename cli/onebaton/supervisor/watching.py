@@ -1,124 +1,125 @@
 """Threads that ask again and again, so that one who does not answer delays no decision."""
 
+import math
 import socket
 import threading
 import time
-from abc import ABC, abstractmethod
+from collections.abc import Callable
 from urllib.parse import urlsplit
 
 from onebaton.supervisor import api
-from onebaton.supervisor.database import Database, DownError, UnreadableError
-from onebaton.supervisor.model import FRESH_S, Log, Role, Status
+from onebaton.supervisor.database import AbsentError, Database, UnreadableError
+from onebaton.supervisor.model import FRESH_S, Log, Presence
 from onebaton.supervisor.settings import Settings
+from onebaton.supervisor.zone_observer import ServerReading
 
 INTERVAL_S = 0.5
 
 
-class Watcher(ABC):
-    """``answered_at`` is on the monotonic clock; before the first answer, it is the start."""
+class Loop:
+    def __init__(self, ask: Callable[[], None], end: Callable[[], None] = lambda: None) -> None:
+        def run() -> None:
+            while not self._stopped.is_set():
+                ask()
+                self._stopped.wait(INTERVAL_S)
+            end()
 
-    def __init__(self) -> None:
-        self.answered_at = time.monotonic()
         self._stopped = threading.Event()
-        self._thread = threading.Thread(target=self._run, daemon=True)
+        self._thread = threading.Thread(target=run, daemon=True)
         self._thread.start()
 
     def stop(self) -> None:
         self._stopped.set()
 
-    def is_fresh(self, now: float) -> bool:
+    def require_alive(self) -> None:
         if not self._thread.is_alive():
             raise RuntimeError("a watcher has ended")  # its silence would be taken for a fault
-        return now - self.answered_at < FRESH_S
-
-    def _run(self) -> None:
-        while not self._stopped.is_set():
-            if self._ask():
-                self.answered_at = time.monotonic()
-            self._stopped.wait(INTERVAL_S)
-
-    @abstractmethod
-    def _ask(self) -> bool:
-        """Returns whether there was an answer."""
 
 
-class ServerWatcher(Watcher):
-    """A known leader is only pinged.
+class ServerWatcher:
+    """Pings a server all the time, and asks for its status while ``wants_status`` is set.
 
-    ``oned`` remembers one session for each user. A login as oneadmin twice a second would make each
-    of that user's calls through OneGate, OneFlow or FireEdge start the login driver.
-
-    :ivar known_term: in this term, this node's server follows a leader or is one.
+    ``oned`` logs each call for its status. It also remembers only one session for each user, so a
+    login as oneadmin makes that user's next call through OneGate or OneFlow start the login driver.
     """
 
     def __init__(self, address: str, port: int) -> None:
-        self.address, self.port = address, port
-        self.known_term: int | None = None
-        self.status: Status | None = None
-        self.is_refusing = self.is_denying = False
-        self._is_steady = False
-        super().__init__()
+        self._place, self.wants_status = (address, port), False
+        self._presence, self._reading = Presence.UNKNOWN, ServerReading()
+        self._loops = Loop(self._ping), Loop(self._ask_status)
 
-    def _ask(self) -> bool:
-        status = self.status
-        is_known = status is not None and (status.role, status.term) == (
-            Role.LEADER,
-            self.known_term,
-        )
+    def read(self) -> ServerReading:
+        for loop in self._loops:
+            loop.require_alive()
+        return self._reading._replace(presence=self._presence)
+
+    def stop(self) -> None:
+        for loop in self._loops:
+            loop.stop()
+
+    def _ping(self) -> None:
+        self._presence = api.ping(*self._place)
+
+    def _ask_status(self) -> None:
+        if not self.wants_status:
+            return
+        now = time.monotonic()
+        self._reading = self._reading._replace(waiting_since=now)
         try:
-            if is_known and self._is_steady and time.monotonic() - self.answered_at < FRESH_S:
-                api.ping(self.address, self.port)
-            else:
-                self.status = api.read_status(self.address, self.port)
-        except (ConnectionRefusedError, api.DeniedError) as error:
-            self.is_denying = isinstance(error, api.DeniedError)
-            self.status, self.is_refusing, self._is_steady = None, not self.is_denying, False
-            return True
-        except api.ERRORS:
-            self._is_steady = False
-            return False
-        self.is_refusing, self.is_denying, self._is_steady = False, False, True
-        return True
+            self._reading = ServerReading(status=api.read_status(*self._place), asked_at=now)
+        except api.ERRORS as error:
+            self._reading = ServerReading(
+                is_denied=isinstance(error, api.DeniedError), asked_at=now
+            )
 
 
-class DatabaseWatcher(Watcher):
-    """``servers`` has the address and port of the others; it outlasts a failure of MariaDB."""
+class DatabaseWatcher:
+    """Reads Raft's state and the zone's servers.
+
+    :ivar servers: the port of each other server by its address; it outlasts a failure of MariaDB.
+    :ivar has_foreign_peers: the zone lists servers that cannot be called by HTTP and IPv4.
+    """
 
     def __init__(self, settings: Settings) -> None:
-        self.log: Log | None = None
-        self.servers: frozenset[tuple[str, int]] = frozenset()
+        self.servers: dict[str, int] = {}
+        self.is_absent = self.has_foreign_peers = False
+        self._log: tuple[float, Log | None] = -math.inf, None
         self._endpoints: dict[int, str] = {}
         self._settings, self._database = settings, Database(settings.database)
-        super().__init__()
+        self._loop = Loop(self._ask, self._database.close)
 
-    def _run(self) -> None:
-        super()._run()
-        self._database.close()
+    def read_log(self, now: float) -> Log | None:
+        self._loop.require_alive()
+        asked_at, log = self._log
+        return log if now - asked_at < FRESH_S else None
 
-    def _ask(self) -> bool:
+    def stop(self) -> None:
+        self._loop.stop()
+
+    def _ask(self) -> None:
+        now = time.monotonic()
         try:
-            self.log, endpoints = self._database.read_state(self._settings.zone_id)
-        except DownError:
-            self.log = None
-            return False
-        except UnreadableError:
-            self.log = None
-            return True
-        if endpoints != self._endpoints or not self.servers:
-            self.servers, self._endpoints = self._locate_others(endpoints), endpoints
-        return True
+            log, endpoints = self._database.read_state(self._settings.zone_id)
+        except (AbsentError, UnreadableError) as error:
+            self._log, self.is_absent = (now, None), isinstance(error, AbsentError)
+            return
+        if endpoints != self._endpoints or self.has_foreign_peers:
+            located, self._endpoints = self._locate_others(endpoints), endpoints
+            self.servers, self.has_foreign_peers = located or {}, located is None
+        self._log, self.is_absent = (now, log), False
 
-    def _locate_others(self, endpoints: dict[int, str]) -> frozenset[tuple[str, int]]:
-        """Locate the other servers; none unless this one is listed, and all can be called."""
+    def _locate_others(self, endpoints: dict[int, str]) -> dict[str, int] | None:
+        """Locate the other servers; none unless this one is listed, and all have own addresses."""
         own = self._settings.server_id
         urls = [urlsplit(endpoint) for number, endpoint in endpoints.items() if number != own]
-        if own not in endpoints or any(url.scheme != "http" for url in urls):
-            return frozenset()
+        if own not in endpoints:
+            return {}
+        if any(url.scheme != "http" for url in urls):
+            return None
         try:
-            places = {(socket.gethostbyname(url.hostname or ""), url.port or 80) for url in urls}
+            ports = {socket.gethostbyname(url.hostname or ""): url.port or 80 for url in urls}
         except (OSError, ValueError):
-            return frozenset()
+            return None
         # A held server's list has servers at the loopback, which do not exist.
-        addresses = {address for address, _ in places if not address.startswith("127.")}
-        addresses.discard(self._settings.address)
-        return frozenset(places) if len(addresses) == len(urls) else frozenset()
+        others = {one for one in ports if not one.startswith("127.")} - {self._settings.address}
+        return dict(sorted(ports.items())) if len(others) == len(urls) else {}

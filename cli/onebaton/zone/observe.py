@@ -215,7 +215,7 @@ class Observer:
     def _read_stalled_zone(self, first: str | None) -> Zone | None:
         """The zone in the database of a leader that hangs without a quorum, if there is one.
 
-        A supervisor kills such a leader, and its next start waits for a majority. That counts too.
+        Its supervisor may have removed its virtual IP. A start that a supervisor holds counts too.
 
         :param first: node of the last cut-over's first server. Its zone is also taken if that has
             no other server, as in a recovery that was interrupted.
@@ -229,7 +229,9 @@ class Observer:
             or (seen is not None and (seen.has_no_voting_peers or not seen.oned_active))
         }
         for node, seen in facts.items():
-            may_lead = seen is not None and seen.holds_vip and seen.oned_active
+            may_lead = (
+                seen is not None and seen.oned_active and (seen.holds_vip or seen.oned_enabled)
+            )
             may_start = seen is not None and node.spec.name == first and not seen.oned_masked
             waits = seen is not None and seen.is_start_pending and seen.oned_enabled
             if not (may_lead or may_start or waits):

@@ -44,8 +44,8 @@ class UnattendedLab(HostedLab):
 
 
 @contextlib.contextmanager
-def unattended_zone(version: str, logs: str) -> Iterator[UnattendedLab]:
-    lab = UnattendedLab(ROOT / ".cache" / NAME, NAME, NET)
+def unattended_zone(version: str, logs: str, size: int = 3) -> Iterator[UnattendedLab]:
+    lab = UnattendedLab(ROOT / ".cache" / NAME, NAME, NET, size)
     lab.remove_hosts()
     shutil.rmtree(LOGS / logs, ignore_errors=True)
     with lab_of(NAME, NAME, NET, version=version, bakes=(), keep=2):

@@ -33,7 +33,6 @@ from oned.zone_table import ZoneTable
 
 GRPC_PORT = 2634
 
-_ERRORS_LIMIT = 25
 _RAFT_PART_OF_START = 0.2
 #: However slow the rest of a start is, Raft's timer runs after this many seconds (measured).
 _RAFT_AT_LATEST_S = 3.0
@@ -69,7 +68,7 @@ class Daemon:
         settings, journal = self._settings, self._journal
         solo = settings.server_id == -1
         database = Database(settings.database)
-        database.errors_limit = 0 if solo else _ERRORS_LIMIT
+        database.errors_limit = 0 if solo else settings.database.errors_limit
         database.create()
         journal.info("ONE", "Checking database version.")
         empty = needs_bootstrap(database, self._release, journal)

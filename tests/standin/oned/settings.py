@@ -86,6 +86,7 @@ class Database:
     password: str
     name: str
     connections: int
+    errors_limit: int = 25
 
 
 @dataclass(frozen=True, slots=True)
@@ -218,6 +219,7 @@ class Settings:
             password=section["PASSWD"],
             name=section["DB_NAME"],
             connections=_number("CONNECTIONS", section["CONNECTIONS"]),
+            errors_limit=_number("ERRORS_LIMIT", section.get("ERRORS_LIMIT", "25")),
         )
 
     def hook(self, name: str) -> Hook | None:

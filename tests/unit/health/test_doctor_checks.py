@@ -32,7 +32,7 @@ from onebaton.model.image import Schema
 from onebaton.model.node import NodeSpec
 from onebaton.model.references import Reference
 from onebaton.model.survey import CloudSurvey, DriverUser
-from onebaton.model.world import Health
+from onebaton.model.world import Health, World
 from onebaton.model.zone import RaftState, Transient, Transients
 from onebaton.planner import plan_roll
 from onebaton.rollout.desired import CutoverOptions, Replacement
@@ -306,6 +306,20 @@ def hopeless_seed(p: Patient) -> None:
     )
 
 
+def unable_newcomer(p: Patient) -> None:
+    def change(world: World) -> World:
+        facts = replace(world.node_facts[spec.name], supervisor_problem="no xt_string")
+        return replace(world, node_facts={**world.node_facts, spec.name: facts})
+
+    spec = p.lab.desired.specs("b")[0]
+    p.lab.machines[spec.address] = Machine(spec.name, spec.address, "6.10.5", spec)
+    p.seen.append(change)
+
+
+def unable_member(p: Patient) -> None:
+    p.part("facts", 1, supervisor_problem="no xt_string")
+
+
 def busy(p: Patient) -> None:
     p.transients = Transients(
         tuple(Transient("VM", n, f"vm{n}", "PROLOG") for n in range(7)), 100, complete=True
@@ -454,6 +468,8 @@ CASES = [
     ("under-way", a_replacement, B, "z-a2", "replacement-unfinished"),
     ("plan", unbaked_change, B, "differs from the repository"),
     ("seeds", hopeless_seed, B, "z-b1", "seed-outdated"),
+    ("supervisors", unable_newcomer, B, "z-b1", "supervisor-unable"),
+    ("supervisors", unable_member, W, "xt_string"),
     ("transients", busy, W, "VM 0 (vm0) PROLOG"),
     ("transients", busy, W, "and 2 more"),
     ("rollback", with_vtpm, W, "VM 3 has a vTPM"),

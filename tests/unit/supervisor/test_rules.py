@@ -1,241 +1,143 @@
-"""What the supervisor decides for each observation."""
+"""What the supervisor decides in the cases that ``tests/raft`` does not model, or seldom meets."""
 
 from dataclasses import replace
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from tests.unit.supervisor.observations import (
+    FOLLOWER,
+    LEADER,
+    PEERS,
+    SECOND,
+    SERVICES,
+    STARTING,
+    TERM,
+    THIRD,
+    kinds,
+    lost,
+    only,
+    peer,
+    vary,
+)
 
 from onebaton.supervisor import actions
 from onebaton.supervisor.model import (
-    FRESH_S,
     NO_TERM,
-    Comparison,
+    Filter,
     Log,
     Mode,
     Observation,
     Peer,
+    Presence,
     Process,
     Role,
     Status,
 )
-from onebaton.supervisor.rules import ELECTION_PATIENCE_S, NEEDED_S, decide, find_conflict
+from onebaton.supervisor.raft_rules import ROUND_S, TERM_GAP, choose_filter, is_unsettled
+from onebaton.supervisor.rules import decide
 
-OWN, SECOND, THIRD = "10.0.0.1", "10.0.0.2", "10.0.0.3"
-TERM = 7
-SERVICES = ("opennebula-flow.service", "opennebula-gate.service")
-
-
-def peer(address: str, role: Role = Role.FOLLOWER, term: int = TERM, **more: object) -> Peer:
-    return Peer(address, Status(int(address[-1]), role, term), **more)
+STOPPED = Presence.REFUSES
 
 
-def silent(address: str, seconds: float = 60.0, **more: object) -> Peer:
-    return Peer(address, absent_s=seconds, **more)
-
-
-def refusing(address: str, **more: object) -> Peer:
-    return Peer(address, is_refusing=True, **more)
-
-
-FOLLOWER = Observation(
-    Mode.MEMBER,
-    OWN,
-    server_id=1,
-    election_s=5.0,
-    process=Process.RUNNING,
-    status=Status(1, Role.FOLLOWER, TERM),
-    is_listening=True,
-    log=Log(TERM, voted_for=2, last_applied=100, last_index=100),
-    peers=(peer(SECOND, Role.LEADER), peer(THIRD)),
-    free_mib=50_000,
-    missing_services=SERVICES,
-)
-LEADER = replace(
-    FOLLOWER,
-    status=Status(1, Role.LEADER, TERM),
-    peers=(peer(SECOND), peer(THIRD)),
-    has_any_address=True,
-    has_all_addresses=True,
-    missing_services=(),
-    running_services=SERVICES,
-)
-STARTING = replace(FOLLOWER, process=Process.AT_GATE, status=None, is_listening=False)
-#: It has led in the term before, and has records that it never applied.
-DEPOSED = replace(STARTING, log=Log(TERM - 1, 1, 100, 104, tail_term=TERM - 1))
-
-
-def kinds(seen: Observation, **changes: object) -> list[type]:
-    return [type(action) for action in decide(replace(seen, **changes))]
-
-
-def only(seen: Observation, **changes: object) -> actions.Action:
-    (action,) = decide(replace(seen, **changes))
-    return action
+def filter_of(seen: Observation, **changes: object) -> Filter:
+    return choose_filter(vary(seen, **changes), seen.node.filter)
 
 
 @pytest.mark.parametrize("seen", [FOLLOWER, LEADER])
-def test_a_sound_zone_is_left_alone(seen: Observation):
+def test_a_sound_zone_is_left_alone_and_not_asked_for_its_status(seen: Observation):
     assert decide(seen) == []
+    assert not is_unsettled(seen)
+
+
+def test_a_lost_follower_does_not_fill_the_logs_of_the_others():
+    assert not is_unsettled(vary(LEADER, peers=(peer(SECOND), lost(THIRD))))
 
 
 # A running server
 
 
-@pytest.mark.parametrize("seen", [FOLLOWER, LEADER])
-def test_a_server_that_is_cut_off_is_killed_before_the_others_elect_a_leader(seen: Observation):
-    def decide_after(seconds: float) -> list[actions.Action]:
-        return decide(replace(seen, peers=(silent(SECOND, seconds), silent(THIRD, seconds))))
-
-    assert decide_after(2.0) == []
-    kill = decide_after(seen.election_s - 1)[0]
-    assert (type(kill), kill.after_s) == (actions.Kill, 0.0)
+def test_a_leader_that_is_cut_off_gives_up_its_services_and_is_killed_only_when_challenged():
+    alone = vary(LEADER, peers=(lost(SECOND), lost(THIRD)))
+    assert kinds(alone) == [actions.DropAddresses, actions.StopService, actions.StopService]
+    assert actions.Kill in kinds(alone, unchallenged_s=0.5)
+    assert kinds(LEADER, unchallenged_s=0.5, peers=(peer(SECOND), lost(THIRD))) == []
 
 
-def test_one_lost_follower_is_only_isolated():
-    isolate = only(LEADER, peers=(peer(SECOND), silent(THIRD)))
-    assert (type(isolate), isolate.address) == (actions.Isolate, THIRD)
+@pytest.mark.parametrize("presence", [Presence.ANSWERS, Presence.HANGS, STOPPED])
+def test_a_leader_waits_for_followers_that_are_slow_or_stopped(presence: Presence):
+    assert kinds(LEADER, peers=(lost(SECOND, presence), lost(THIRD, presence))) == []
 
 
-def test_servers_that_are_busy_but_send_packets_do_not_stop_a_leader_that_commits():
-    assert kinds(LEADER, peers=(silent(SECOND, 0.5), silent(THIRD, 0.5)), idle_s=0.2) == []
-
-
-def test_a_leader_whose_followers_have_stopped_is_killed():
-    assert kinds(LEADER, peers=(refusing(SECOND), refusing(THIRD)), idle_s=2.0) == [actions.Kill]
-
-
-def test_a_refused_login_says_nothing_about_the_quorum():
-    peers = (Peer(SECOND, is_denying=True), Peer(THIRD, is_denying=True))
-    assert kinds(LEADER, peers=peers, status=None, idle_s=60.0) == []
-    assert kinds(STARTING, peers=peers) == [actions.Start]
-
-
-def test_a_leader_of_an_earlier_term_is_killed_at_once():
-    kill = only(LEADER, peers=(peer(SECOND, Role.LEADER, TERM + 1), silent(THIRD, 1.0)))
-    assert (type(kill), kill.after_s) == (actions.Kill, 0.0)
-
-
-def test_a_server_whose_database_is_down_is_killed_before_it_acknowledges_its_waiting_writes():
-    assert kinds(LEADER, log=None, database_down_s=2.0) == []
-    assert kinds(LEADER, log=None, database_down_s=4.0) == [actions.Kill]
+def test_a_database_gets_time_to_restart_and_more_to_answer():
+    absent, hanging = (only(LEADER, log=None, is_database_absent=one) for one in (True, False))
+    assert type(absent) is type(hanging) is actions.Kill
+    assert 6 < absent.after_s < hanging.after_s
 
 
 def test_a_full_disk_stops_a_server_only_while_the_others_can_do_without_it():
     assert kinds(LEADER, free_mib=0) == [actions.Kill, actions.RaiseAlarm]
-    assert kinds(LEADER, free_mib=0, peers=(peer(SECOND), refusing(THIRD))) == [actions.RaiseAlarm]
-
-
-def test_a_leader_that_has_skipped_a_record_steps_down_once_and_only_in_a_whole_zone():
-    skipped = replace(LEADER, log=replace(LEADER.log, has_skipped=True))
-    assert kinds(skipped) == [actions.StepDown]
-    assert kinds(skipped, has_yielded=True) == []
-    assert kinds(skipped, peers=(peer(SECOND), refusing(THIRD))) == []
-
-
-def test_a_server_that_has_skipped_a_record_asks_for_votes_only_if_no_other_wins():
-    peers = (refusing(SECOND), peer(THIRD))
-    skipped = replace(FOLLOWER, log=replace(FOLLOWER.log, has_skipped=True), peers=peers)
-    assert only(skipped, leaderless_s=1.0).addresses == {SECOND, THIRD}
-    assert only(skipped, leaderless_s=15.0, refused=frozenset({SECOND, THIRD})).addresses == set()
-
-
-def test_no_other_server_can_take_an_invalid_term_from_this_one():
-    def decide_in(term: int, *, is_closed: bool) -> list[type]:
-        log, peers = Log(term, -1, 100, 100, last_term=TERM), (refusing(SECOND), peer(THIRD))
-        return kinds(FOLLOWER, log=log, peers=peers, is_closed=is_closed)
-
-    assert decide_in(NO_TERM, is_closed=False) == [actions.Close]
-    for term in (NO_TERM, 0, TERM):
-        assert decide_in(term, is_closed=True) == []
-    assert decide_in(TERM + 1, is_closed=True) == [actions.Open]
-    following = Log(TERM, 2, 100, 100, last_term=TERM)
-    assert kinds(FOLLOWER, log=following, is_closed=True) == [actions.Open]
-    assert decide_in(TERM - 1, is_closed=False) == []  # a server that was just seeded
-
-
-@pytest.mark.parametrize("term", [NO_TERM, 0])
-def test_a_start_does_not_wait_for_an_election_among_invalid_terms(term):
-    def wait_with(term: int) -> float:
-        second = Peer(SECOND, Status(2, Role.CANDIDATE, term, log_term=TERM - 1))
-        third = Peer(THIRD, Status(3, Role.FOLLOWER, TERM, log_term=TERM - 1))
-        return only(DEPOSED, peers=(second, third)).after_s
-
-    assert wait_with(term) == NEEDED_S
-    assert wait_with(TERM) == ELECTION_PATIENCE_S
-
-
-def test_a_candidate_does_not_wait_for_a_silent_server():
-    candidate = replace(FOLLOWER, status=Status(1, Role.CANDIDATE, TERM))
-    assert only(candidate, peers=(silent(SECOND, 2.0), peer(THIRD))).addresses == {SECOND}
-
-
-# A server's return
-
-
-@pytest.mark.parametrize(
-    ("returned", "is_harmless"),
-    [
-        (refusing(THIRD), True),
-        (peer(THIRD, Role.FOLLOWER, TERM - 1), True),
-        (peer(THIRD, Role.LEADER, TERM - 1), False),
-        (peer(THIRD, Role.CANDIDATE, TERM + 3), False),
-    ],
-)
-def test_an_isolated_server_gets_time_to_correct_itself(returned: Peer, is_harmless: bool):
-    readmit = only(LEADER, peers=(peer(SECOND), replace(returned, is_isolated=True)))
-    assert (type(readmit), readmit.after_s == 0) == (actions.Readmit, is_harmless)
-
-
-def test_a_deposed_leader_starts_only_without_the_records_that_the_zone_lacks():
-    assert kinds(DEPOSED) == [actions.Wait]
-    delete = only(DEPOSED, comparison=Comparison(103))
-    assert (type(delete), delete.first) == (actions.DeleteRecords, 103)
-    assert kinds(DEPOSED, comparison=Comparison(None)) == [actions.Start]
-
-
-def test_a_server_that_an_election_needs_starts_with_its_whole_log():
-    assert kinds(DEPOSED, peers=(refusing(SECOND), peer(THIRD, Role.CANDIDATE))) == [actions.Start]
-
-
-def later(commit: int) -> Peer:
-    """A candidate with records of the term after the deposed leader's."""
-    return Peer(THIRD, Status(3, Role.CANDIDATE, TERM + 1, commit, log_term=TERM))
-
-
-def test_without_a_leader_a_tail_is_deleted_only_if_the_zone_has_accepted_records_beyond_it():
-    delete = only(DEPOSED, peers=(refusing(SECOND), later(commit=105)))
-    assert (type(delete), delete.first) == (actions.DeleteRecords, 101)
-    patient = only(DEPOSED, peers=(refusing(SECOND), later(commit=104)))
-    hasty = only(DEPOSED, peers=(silent(SECOND, 2.0), later(commit=104)))
-    assert type(patient) is type(hasty) is actions.Start
-    assert patient.after_s > 3 * DEPOSED.election_s > hasty.after_s
-
-
-def test_a_server_that_has_started_with_such_a_tail_is_killed_before_the_election():
-    running = replace(DEPOSED, process=Process.RUNNING)
-    assert kinds(running, peers=(refusing(SECOND), later(commit=105))) == [actions.Kill]
-    assert kinds(running, peers=(refusing(SECOND), later(commit=104))) == []
-
-
-def test_a_new_leader_is_not_killed_for_what_was_read_before_its_election():
-    before = replace(FOLLOWER, log=replace(FOLLOWER.log, last_index=101, tail_term=TERM))
-    ahead = Peer(THIRD, Status(3, Role.FOLLOWER, TERM + 1, commit=105, log_term=TERM + 1))
-    assert only(before, peers=(refusing(SECOND), ahead)).after_s > FRESH_S
-
-
-def test_a_term_is_lowered_only_if_no_other_server_has_the_vote():
-    lower = only(STARTING, log=Log(TERM + 4, voted_for=1, last_applied=100, last_index=100))
-    assert (type(lower), lower.term, lower.leader_id) == (actions.LowerTerm, TERM, 2)
-    assert kinds(STARTING, log=Log(TERM + 4, voted_for=3, last_applied=100, last_index=100)) == [
-        actions.Start
+    assert kinds(LEADER, free_mib=0, peers=(peer(SECOND), lost(THIRD, STOPPED))) == [
+        actions.RaiseAlarm
     ]
 
 
-def test_a_start_waits_for_the_database_the_majority_and_free_space():
-    assert kinds(STARTING, log=None, database_down_s=1.0) == [actions.Wait]
-    assert kinds(STARTING, peers=(silent(SECOND, 2.0), silent(THIRD, 2.0))) == [actions.Wait]
+def test_a_leader_that_has_skipped_a_record_steps_down_once_and_only_in_a_whole_zone():
+    skipped = vary(LEADER, log=replace(LEADER.log, has_skipped=True))
+    assert kinds(skipped) == [actions.StepDown]
+    assert kinds(skipped, has_yielded=True) == []
+    assert kinds(skipped, peers=(peer(SECOND), lost(THIRD, STOPPED))) == []
+
+
+def test_a_server_that_has_skipped_a_record_asks_for_votes_only_if_no_other_wins():
+    skipped = vary(FOLLOWER, log=replace(FOLLOWER.log, has_skipped=True))
+    assert [filter_of(skipped, unheard_s=one).refused for one in (0.5, 4, 20)] == [
+        set(),
+        PEERS,
+        set(),
+    ]
+
+
+def test_a_tail_that_waits_is_trusted_only_to_servers_that_have_it():
+    log = Log(TERM, 2, last_applied=98, last_index=100, tail_term=TERM - 1, last_term=TERM - 1)
+    behind = Peer(THIRD, status=Status(3, Role.FOLLOWER, TERM, 99, TERM - 1))
+    stalled = vary(FOLLOWER, log=log, stalled_s=2.0, peers=(peer(SECOND), behind))
+    assert filter_of(stalled) == Filter(PEERS, TERM + 1, frozenset({THIRD}), TERM - 1)
+    assert filter_of(stalled, peers=(Peer(SECOND), Peer(THIRD))).distrusted == PEERS
+    assert filter_of(stalled, stalled_s=0.5).distrusted == set()
+
+
+def test_a_server_without_a_valid_term_is_restarted_above_all_others():
+    log = replace(FOLLOWER.log, term=NO_TERM)
+    peers = (lost(SECOND, STOPPED), peer(THIRD, term=TERM + 5))
+    assert kinds(FOLLOWER, log=log, peers=peers) == [actions.Kill]
+    assert only(STARTING, log=log, peers=peers).term == TERM + 5 + TERM_GAP
+    assert only(STARTING, log=log).term == TERM
+
+
+def test_a_low_term_is_invalid_only_in_an_election():
+    seeded = vary(FOLLOWER, log=replace(FOLLOWER.log, term=1))
+    assert kinds(seeded, status=Status(1, Role.FOLLOWER, 1)) == []
+    assert kinds(seeded, status=Status(1, Role.CANDIDATE, 1)) == [actions.Kill]
+
+
+# A start
+
+
+def test_a_term_is_lowered_only_when_no_candidate_can_count_the_vote():
+    outbid = vary(STARTING, log=replace(STARTING.log, term=TERM + 4))
+    assert only(outbid) == actions.SetTerm(TERM, 2, reason="server 2 leads")
+    for other in (lost("10.0.0.5"), peer("10.0.0.5", Role.CANDIDATE, TERM + 2)):
+        assert only(outbid, peers=(*outbid.peers, peer("10.0.0.4"), other)).after_s == ROUND_S
+
+
+def test_a_start_waits_for_the_database_and_for_free_space():
+    assert kinds(STARTING, log=None, is_database_absent=True) == [actions.Wait]
     assert kinds(STARTING, free_mib=1) == [actions.Wait, actions.RaiseAlarm]
+
+
+def test_a_server_that_has_led_without_an_election_stays_down():
+    assert kinds(STARTING, log=replace(STARTING.log, last_term=TERM + 1)) == [actions.Wait]
 
 
 def test_a_driver_that_outlives_oned_does_not_delay_its_start():
@@ -243,32 +145,11 @@ def test_a_driver_that_outlives_oned_does_not_delay_its_start():
     assert kinds(STARTING, process=Process.ENDED, mode=Mode.RETIRED) == []
 
 
-def test_a_zone_that_was_switched_off_starts():
-    assert kinds(DEPOSED, peers=(refusing(SECOND), refusing(THIRD))) == [actions.Start]
-
-
-@pytest.mark.parametrize(
-    ("tail", "leaders", "conflict"),
-    [
-        ({5: 1, 6: 1}, {5: 1, 6: 1}, None),
-        ({5: 1, 6: 1}, {5: 1, 6: 2}, 6),
-        ({5: 1, 6: 1}, {5: 1}, 6),
-        ({5: 1, 6: 1}, {}, 5),
-        # The leader has purged them, so nothing is known.
-        ({5: 1, 6: 1}, {900: 2, 901: 2}, None),
-        # The leader has sent it meanwhile.
-        ({5: 1, 6: 2}, {5: 1}, None),
-    ],
-)
-def test_the_first_conflict(tail: dict, leaders: dict, conflict: int | None):
-    assert find_conflict(tail, leaders, leaders_term=2) == conflict
-
-
 # What only the leader has
 
 
 def test_the_leader_gets_the_virtual_ip_and_then_its_services():
-    bare = replace(LEADER, missing_services=SERVICES, running_services=())
+    bare = vary(LEADER, missing_services=SERVICES, running_services=())
     assert kinds(bare, has_any_address=False, has_all_addresses=False) == [actions.TakeAddresses]
     assert kinds(bare, log=replace(LEADER.log, tail_term=TERM - 1)) == []
     assert tuple(action.unit for action in decide(bare)) == SERVICES
@@ -276,7 +157,7 @@ def test_the_leader_gets_the_virtual_ip_and_then_its_services():
 
 @pytest.mark.parametrize(
     "seen",
-    [FOLLOWER, replace(STARTING, mode=Mode.RETIRED, process=Process.NONE, log=None, peers=())],
+    [FOLLOWER, vary(STARTING, mode=Mode.RETIRED, process=Process.NONE, log=None, peers=())],
     ids=["follower", "parked"],
 )
 def test_no_other_node_keeps_them(seen: Observation):
@@ -288,10 +169,55 @@ def test_a_planned_successor_keeps_its_services_ready():
     assert kinds(FOLLOWER, running_services=SERVICES, is_successor=True) == []
 
 
+def test_a_leader_stays_protected_while_a_planned_step_stops_it():
+    assert decide(Observation(vary(LEADER, mode=Mode.RETIRED).node)) == []
+
+
 def test_disks_are_hidden_only_if_another_server_leads():
     assert kinds(FOLLOWER, may_have_led=True) == [actions.HideDisks]
+    assert kinds(FOLLOWER, may_have_led=True, peers=(peer(SECOND, Role.LEADER), lost(THIRD))) == [
+        actions.HideDisks
+    ]
     assert kinds(LEADER, may_have_led=True) == []
     assert kinds(FOLLOWER, may_have_led=True, peers=(peer(SECOND), peer(THIRD))) == []
+
+
+# Its own problems
+
+
+@pytest.mark.parametrize(
+    ("seen", "cause"),
+    [
+        (
+            vary(LEADER, peers=(peer(SECOND), lost(THIRD, seconds=0.2))),
+            f"cannot call the API of {THIRD}",
+        ),
+        (vary(FOLLOWER, peers=(lost(SECOND), lost(THIRD))), "check the firewall"),
+        (vary(FOLLOWER, is_denied=True), "one_auth"),
+        (vary(FOLLOWER, peers=(), has_foreign_peers=True), "IPv4"),
+        (vary(FOLLOWER, unheard_s=60.0), "does not recognise"),
+        (vary(LEADER, has_led=False), "does not recognise"),
+    ],
+)
+def test_a_supervisor_that_cannot_do_its_job_only_says_so(seen: Observation, cause: str):
+    report = only(seen)
+    assert cause in report.problem
+    assert kinds(seen, problem=report.problem) == []
+
+
+def test_without_its_filter_it_stands_back():
+    unguarded = vary(
+        LEADER, filter=None, filter_error="no xt_string", peers=(lost(SECOND), lost(THIRD))
+    )
+    assert kinds(unguarded, unchallenged_s=0.0) == [actions.LoadFilter, actions.Report]
+
+
+def test_the_report_ends_with_the_problem():
+    assert only(FOLLOWER, problem="anything").problem == ""
+
+
+def test_a_write_that_a_leader_has_given_up_is_reported():
+    assert kinds(LEADER, has_failed_update=True) == [actions.ReportFailedUpdate]
 
 
 # Any observation
@@ -304,55 +230,56 @@ STATUSES = st.none() | st.builds(
 
 
 def peers_at(*addresses: str) -> st.SearchStrategy:
+    presences = st.sampled_from(Presence)
     return st.tuples(
-        *(
-            st.builds(Peer, st.just(address), STATUSES, st.booleans(), SECONDS, st.booleans())
-            for address in addresses
-        )
+        *(st.builds(Peer, st.just(one), presences, STATUSES, SECONDS) for one in addresses)
     )
 
 
 def observations(**fixed: st.SearchStrategy) -> st.SearchStrategy:
-    flags = ("is_listening", "has_any_address", "has_all_addresses", "may_have_led", "has_yielded")
+    flags = (
+        *("is_listening", "is_blocked", "is_rejecting", "is_database_absent", "has_led"),
+        *("has_any_address", "has_all_addresses", "may_have_led", "has_yielded"),
+    )
+    logs = st.builds(
+        Log,
+        TERMS,
+        st.integers(-1, 3),
+        st.just(9),
+        st.just(12),
+        st.none() | TERMS,
+        st.booleans(),
+        TERMS,
+    )
     fields = {
-        "mode": st.just(Mode.MEMBER),
         "process": st.sampled_from(Process),
         "status": STATUSES,
-        "log": st.none()
-        | st.builds(
-            Log,
-            TERMS,
-            st.integers(-1, 3),
-            st.just(9),
-            st.just(12),
-            st.none() | TERMS,
-            st.booleans(),
-        ),
+        "log": st.none() | logs,
         "peers": peers_at(SECOND, THIRD),
-        "comparison": st.sampled_from([None, Comparison(None), Comparison(10)]),
-        "database_down_s": SECONDS,
-        "idle_s": SECONDS,
-        "leaderless_s": SECONDS,
         "free_mib": st.sampled_from([None, 0, 50_000]),
         "running_services": st.just(SERVICES),
+        **dict.fromkeys(("unheard_s", "unchallenged_s", "stalled_s"), SECONDS),
         **dict.fromkeys(flags, st.booleans()),
     }
-    return st.builds(replace, st.just(FOLLOWER), **(fields | fixed))
+    return st.builds(vary, st.just(FOLLOWER), **(fields | fixed))
 
 
 @given(observations(mode=st.just(Mode.HANDS_OFF)) | observations(server_id=st.just(-1)))
 def test_a_planned_step_or_a_server_without_raft_is_never_hindered(seen: Observation):
-    assert {*kinds(seen)} <= {actions.Start, actions.Readmit, actions.RaiseAlarm}
+    assert {*kinds(seen)} <= {
+        actions.Start,
+        actions.EndProtection,
+        actions.RaiseAlarm,
+        actions.Report,
+    }
+    assert actions.SetFilter(Filter(), reason="Raft's state has changed") in decide(seen)
 
 
-@given(observations(peers=peers_at() | peers_at(SECOND)))
-def test_a_server_that_the_zone_cannot_do_without_is_never_stopped(seen: Observation):
-    assert not {*kinds(seen)} & {actions.Kill, actions.StepDown, actions.Isolate}
+@given(observations(peers=peers_at()))
+def test_the_only_server_is_never_stopped(seen: Observation):
+    assert not {*kinds(seen)} & {actions.Kill, actions.StepDown}
 
 
 @given(observations())
-def test_the_log_is_changed_only_before_a_start_and_if_a_majority_has_gone_on(seen: Observation):
-    if {*kinds(seen)} & {actions.DeleteRecords, actions.LowerTerm}:
-        assert seen.process is Process.AT_GATE
-        commits = [peer.status.commit for peer in seen.peers if peer.status is not None]
-        assert seen.find_leader() is not None or max(commits) > seen.log.last_index
+def test_the_term_is_changed_only_before_a_start(seen: Observation):
+    assert actions.SetTerm not in kinds(seen) or seen.node.process is Process.AT_GATE

@@ -118,6 +118,7 @@ def parse_facts(output: str) -> FrontEndFacts:
         service_ports=_read_service_ports(values.get("services", "")),
         down_services=tuple(values.get("down", "").split()),
         supervisor=_SUPERVISOR.get(values.get("supervisor"), SupervisorState.FAILING),
+        supervisor_problem=values.get("supervisor_problem", ""),
         is_start_pending=values.get("SubState") == "start-pre",
         supervisor_actions=_read_actions(values.get("actions", "")),
         waiting=WaitingState(values["waiting"]) if values["waiting"] else None,

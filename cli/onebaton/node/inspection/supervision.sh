@@ -1,8 +1,8 @@
 # shellcheck shell=bash
-# print_supervision VIPS: print the supervisor's state and its latest actions. If the machine holds
-# these virtual IPs, also print the leader's services that should run and do not.
+# print_supervision VIPS: print the supervisor's state, problem and latest actions. If the machine
+# holds these virtual IPs, also print the leader's services that should run and do not.
 print_supervision() {
-  local actions='' units=(onebaton-supervisor.service)
+  local actions='' problem='' units=(onebaton-supervisor.service)
   [ -z "$1" ] || units+=(opennebula-{flow,gate,form,hem}.service)
   systemctl show -p Id,LoadState,ActiveState,UnitFileState "${units[@]}" | awk -v RS= '
     !/LoadState=loaded/ { next }
@@ -12,5 +12,7 @@ print_supervision() {
     }
     END { print "down=" down }'
   { read -r -d '' actions < /run/onebaton-supervisor/actions; } 2>/dev/null || true
+  { read -r problem < /run/onebaton-supervisor/problem; } 2>/dev/null || true
+  echo "supervisor_problem=$problem"
   echo "actions=${actions//$'\n'/$'\t'}"
 }

@@ -1,0 +1,70 @@
+"""The supervisor's rules on the model: a few hundred seeds, and the faults that once broke them."""
+
+import pytest
+from tests.raft.faults import Fault, Kind, link_groups
+from tests.raft.schedules import Schedule, judge, play
+from tests.raft.supervisor import ModelSupervisor
+from tests.raft.zone import Zone
+
+ALL, FOLLOWERS = (0, 1, 2), (1, 2)
+ONE_LINK = Fault(Kind.LINKS, 0, 45, links=link_groups((0,), (1,)))
+PARTITION = Fault(Kind.LINKS, 0, 20, links=link_groups((0,), FOLLOWERS))
+each_protocol = pytest.mark.parametrize("has_grpc", [True, False], ids=["gRPC", "XML-RPC"])
+
+
+def busy(has_grpc: bool, *faults: Fault) -> Schedule:
+    return Schedule(1, 3, has_grpc, 0.1, [*faults])
+
+
+@pytest.mark.parametrize("first", range(0, 400, 50))
+def test_random_faults_lose_no_write_and_cause_no_harm(first: int):
+    for schedule in map(Schedule.of, range(first, first + 50)):
+        outcome = judge(schedule, ModelSupervisor)
+        assert outcome.violations == [] or outcome.is_beyond_help, str(schedule)
+
+
+@each_protocol
+@pytest.mark.parametrize(
+    "fault",
+    [
+        ONE_LINK,
+        Fault(Kind.LOCKED_DATABASE, 0, 120, FOLLOWERS),
+        Fault(Kind.FILTERED_SUPERVISOR, 0, 60, ALL),
+        Fault(Kind.FROZEN_NODE, 0, 15, (1,)),
+        Fault(Kind.KILLED_DATABASE, 0.1, 0, (1,)),
+    ],
+    ids=str,
+)
+def test_the_leader_is_kept(has_grpc: bool, fault: Fault):
+    outcome = judge(busy(has_grpc, fault), ModelSupervisor)
+    assert (outcome.violations, outcome.zone.has_kept_leader) == ([], True)
+
+
+@each_protocol
+@pytest.mark.parametrize(
+    "faults",
+    [
+        [PARTITION],
+        [Fault(Kind.WRONG_LOGIN, 0, 20, ALL)],
+        [PARTITION, Fault(Kind.POWER_CUT, 18, 5, ALL)],
+        [PARTITION, Fault(Kind.FROZEN_SUPERVISOR, 0, 25, ALL)],
+    ],
+    ids=lambda faults: str(faults[-1]),
+)
+def test_writes_are_kept_that_a_zone_without_supervisors_loses(has_grpc: bool, faults: list):
+    schedule = busy(has_grpc, *faults)
+    assert judge(schedule, ModelSupervisor).violations == []
+    unsupervised = [play(schedule, None, timing) for timing in range(8)]
+    assert any(one.startswith("loss") for outcome in unsupervised for one in outcome.violations)
+
+
+def test_a_write_under_which_mariadb_dies_is_lost():
+    faults = Fault(Kind.LOCKED_DATABASE, 0, 3, (0,)), Fault(Kind.KILLED_DATABASE, 2, 0, (0,))
+    assert judge(busy(True, *faults), ModelSupervisor).is_beyond_help
+
+
+def test_a_sound_zone_has_no_action_and_no_problem():
+    zone = Zone(1, 3, ModelSupervisor, has_grpc=True)
+    zone.network.step(zone.keep_writing(0.5))
+    zone.clock.run(600)
+    assert [text for at, text in zone.events if at > 1] == []

@@ -1,0 +1,107 @@
+"""Faults that have lost writes or stopped a sound zone, each ``TIMES`` times, on ``RELEASE``."""
+
+import os
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from tests.e2e.running import wait_until
+from tests.e2e.unattended import list_unsound, wait_for_none
+from tests.faults import outages
+from tests.raft.faults import Fault, Kind, link_groups
+from tests.real.packages import LATEST
+from tests.real.unattended.rounds import Rounds
+from tests.real.unattended.site import unattended_zone
+
+from onebaton.model.secret import Secret
+from onebaton.supervisor.raft_rules import YIELD_S
+from onebaton.zone.api import OneZone
+
+TIMES, RELEASE = int(os.environ.get("TIMES", "5")), os.environ.get("RELEASE", LATEST)
+ALL, FOLLOWERS = (0, 1, 2), (1, 2)
+#: The oldest records are purged, up to one that was received twice.
+MARK_AFTER_PURGE = """mariadb opennebula -e "
+  SELECT MIN(log_index) + 3 INTO @marked FROM logdb WHERE applied = 1;
+  DELETE FROM logdb WHERE log_index < @marked AND applied = 1;
+  UPDATE logdb SET applied = 0, timestamp = 0 WHERE log_index = @marked" """
+
+pytestmark = [pytest.mark.timeout(3600), pytest.mark.usefixtures("packages", "_again")]
+
+
+@pytest.fixture(scope="module")
+def rounds() -> Iterator[Rounds]:
+    with unattended_zone(RELEASE, logs := f"test_bad_days-{RELEASE}") as lab:
+        yield (made := Rounds(lab, logs))
+        made.finish()
+
+
+@pytest.fixture(params=range(TIMES))
+def _again() -> None:
+    pass
+
+
+def on_all(rounds: Rounds, act: Callable[[str], object]) -> None:
+    with ThreadPoolExecutor() as threads:
+        list(threads.map(act, rounds.lab.running()))
+
+
+def test_one_failed_link(rounds: Rounds):
+    assert rounds.survive_as_modelled([Fault(Kind.LINKS, 0, 45, links=link_groups((0,), (1,)))])
+
+
+def test_a_wrong_login(rounds: Rounds):
+    rounds.survive_as_modelled([Fault(Kind.WRONG_LOGIN, 0, 20, ALL)])
+
+
+def test_a_power_cut_during_a_partition(rounds: Rounds):
+    partition = Fault(Kind.LINKS, 0, 17, links=link_groups((0,), FOLLOWERS))
+    rounds.survive_as_modelled([partition, Fault(Kind.POWER_CUT, 14, 1, ALL)])
+
+
+def test_a_dump_on_both_followers(rounds: Rounds):
+    assert rounds.survive_as_modelled([Fault(Kind.LOCKED_DATABASE, 0, 15, FOLLOWERS)])
+
+
+def test_all_are_cut_off_from_each_other(rounds: Rounds):
+    rounds.survive_as_modelled([Fault(Kind.LINKS, 0, 20, links=link_groups(ALL, ALL))])
+
+
+def test_an_idle_zone_is_left_alone(rounds: Rounds):
+    """Low source ports are dropped, and each server has a harmless mark without a predecessor."""
+    lab, leader = rounds.lab, rounds.lab.leader()
+    term, started_at = lab.raft(leader)["TERM"], [*map(lab.started_at, lab.running())]
+    on_all(rounds, lambda address: lab.sh(address, MARK_AFTER_PURGE))
+    time.sleep(2)
+    count = "grep -c one.zone.raftstatus /var/log/one/oned.log || true"
+    logged = [lab.sh(address, count) for address in lab.running()]
+    on_all(rounds, lambda address: outages.drop_low_ports(lab, address, YIELD_S + 3))
+    assert [lab.sh(address, count) for address in lab.running()] == logged
+    assert (lab.leader(), lab.raft(leader)["TERM"]) == (leader, term)
+    assert [*map(lab.started_at, lab.running())] == started_at
+
+
+def test_a_follower_starts_in_a_disabled_zone(rounds: Rounds):
+    """It is the former leader, with a record that the zone has never accepted."""
+    lab, (former, *others) = rounds.lab, rounds.list_servers()
+
+    def replace_leader() -> None:
+        with outages.partition(lab, former, *others):
+            wait_until("a successor", lambda: any(map(lab.held_by, others)))
+            successor = lab.endpoint(next(filter(lab.held_by, others)))
+            wait_until("a write", lambda: time.monotonic() - rounds.renames.times[-1] < 1)
+            lab.call(successor, "one.zone.enable", lab.zone_id, False)
+        wait_for_none(lambda: list_unsound(lab, lab.running()))
+        lab.call(successor, "one.zone.enable", lab.zone_id, True)
+
+    rounds.survive("a start in a disabled zone", replace_leader)
+
+
+def test_all_have_taken_term_minus_one(rounds: Rounds):
+    lab, api = rounds.lab, OneZone(Secret(rounds.lab.session))
+    before = lab.raft(lab.leader())["TERM"]
+    # This call deposes the leader past the packet filter, so nobody writes at that moment.
+    on_all(rounds, lambda address: api.heartbeat(lab.endpoint(address), -1))
+    wait_for_none(lambda: list_unsound(lab, lab.running()))
+    assert before < lab.raft(lab.leader())["TERM"] < before + 5000
+    rounds.survive("after term -1", lambda: None)
