@@ -9,7 +9,7 @@ from tests.e2e.running import PATIENCE_S, wait_until
 from tests.faults.faults import partition
 
 from onebaton.model.secret import Secret
-from onebaton.supervisor.firewall import TABLE
+from onebaton.supervisor.filter_rules import TABLE
 from onebaton.zone.api import OneZone
 
 #: Shorter than a candidate waits for a lost machine, and longer than a tick of its timer.
@@ -45,7 +45,7 @@ def require_guarded_election(lab: Lab, servers: list[str]) -> None:
         return "".join(lab.sh(address, script) for address in servers)
 
     assert provoke_outbidding(lab) < 30
-    wait_until("the rules' removal", lambda: "reject" not in on_all(f"nft list table {TABLE}"))
+    wait_until("the rules' removal", lambda: "skuid" not in on_all(f"nft list table {TABLE}"))
 
 
 def require_tcp_timeouts(lab: Lab, address: str) -> None:

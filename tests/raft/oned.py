@@ -208,6 +208,7 @@ class Oned(Program):
         return self.role is Role.LEADER and self.term == term
 
     def _send_heartbeats(self, peer: "Node", term: int) -> Thread:
+        yield self.dice.random() * 0.05  # its thread starts, and connects
         while self._leads_in(term):
             due = self.clock.now + BROADCAST_S + self.dice.random() * TICK_S
             answer = yield from self.node.call_raft(peer, Replicate(term, self.leader, self.commit))

@@ -36,7 +36,7 @@ class ModelFirewall(Firewall):
     """What ``firewall.py`` loads into the kernel. It outlasts a supervisor that is killed."""
 
     def __init__(self, clock: Clock) -> None:
-        self.clock, self.filter = clock, Filter()
+        self.clock, self.filter, self.backed_at = clock, Filter(), -math.inf
         self.notes: dict[str, float] = {}
 
     def lets_connect(self, peer: Node) -> bool:
@@ -53,7 +53,9 @@ class ModelFirewall(Firewall):
         if isinstance(call, Vote):
             if chosen.is_closed:
                 return Verdict.RESET
-            is_following = now - self.notes.get(HEARD, -math.inf) < 2 * BROADCAST_S
+            is_following = (
+                now - max(self.notes.get(HEARD, -math.inf), self.backed_at) < 2 * BROADCAST_S
+            )
             return Verdict.DROP if is_following else Verdict.PASS
         is_doubtful = peer.address in chosen.distrusted and call.term != chosen.trusted_term
         if (call.record is None and is_doubtful) or chosen.is_closed:
@@ -68,7 +70,7 @@ class ModelFirewall(Firewall):
 
     def lets_answer_in(self, peer: Node, answer: Answer) -> bool:
         if answer.is_success:
-            self.notes[peer.address] = self.clock.now
+            self.notes[peer.address] = self.backed_at = self.clock.now
             return True
         # XML-RPC names the cause of a refusal, and gRPC only the term.
         if peer.zone.has_grpc:

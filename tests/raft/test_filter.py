@@ -5,6 +5,7 @@ Each test has a network namespace of its own.
 
 import ctypes
 import socket
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -129,6 +130,7 @@ def test_nothing_of_another_term_reaches_a_leader(wall: firewall.Firewall, port:
     for call in (vote(port), replicate(port, TERM + 1), replicate(port, TERM + 1, "DO 0")):
         assert exchange(PEER, OWN, port, call) == "call reset"
     wall.end_protection()
+    time.sleep(1)
     assert exchange(PEER, OWN, port, vote(port)) == "answered"
 
 
@@ -158,6 +160,13 @@ def test_a_follower_that_hears_its_leader_ignores_candidates(port: int):
     assert exchange(PEER, OWN, port, replicate(port, TERM), success(port)) == "answered"
     assert exchange(PEER, OWN, port, vote(port)) == "call dropped"
     assert exchange(CLIENT, OWN, port, vote(port)) == "answered"
+
+
+@each_port
+@pytest.mark.usefixtures("wall")
+def test_a_candidate_that_has_just_got_a_vote_ignores_its_rivals(port: int):
+    assert exchange(OWN, PEER, port, vote(port), success(port)) == "answered"
+    assert exchange(PEER, OWN, port, vote(port)) == "call dropped"
 
 
 @each_port

@@ -2,6 +2,7 @@
 
 import pytest
 from tests.raft.faults import Fault, Kind, link_groups
+from tests.raft.oned import ELECTION_S
 from tests.raft.schedules import Schedule, judge, play
 from tests.raft.supervisor import ModelSupervisor
 from tests.raft.zone import Zone
@@ -56,6 +57,14 @@ def test_writes_are_kept_that_a_zone_without_supervisors_loses(has_grpc: bool, f
     assert judge(schedule, ModelSupervisor).violations == []
     unsupervised = [play(schedule, None, timing) for timing in range(8)]
     assert any(one.startswith("loss") for outcome in unsupervised for one in outcome.violations)
+
+
+@pytest.mark.parametrize("size", [3, 5])
+@pytest.mark.parametrize("kind", [Kind.KILLED_ONED, Kind.POWER_CUT])
+def test_a_failover_takes_one_election(size: int, kind: Kind):
+    for seed in range(10):
+        schedule = Schedule(seed, size, True, 0.1, [Fault(kind, 1, 10, (0,))])
+        assert play(schedule, ModelSupervisor).pause_s < ELECTION_S + 1.5
 
 
 def test_a_write_under_which_mariadb_dies_is_lost():

@@ -136,7 +136,7 @@ class Node:
         """Runs Raft's hook."""
 
         def hook(oned: Oned | None) -> Thread:
-            yield 0.1
+            yield 0.02
             if self.oned is oned and is_leading:
                 self.take_vip()
             elif self.oned is oned:

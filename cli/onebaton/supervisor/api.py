@@ -1,24 +1,34 @@
 """Calls an ``oned`` by XML-RPC."""
 
 import contextlib
+import http.client
 import socket
 import xmlrpc.client
 from pathlib import Path
 from xml.etree import ElementTree
+from xml.parsers.expat import ExpatError
 from xml.sax.saxutils import escape
 
 from onebaton.supervisor.model import Presence, Role, Status
 
 ONE_AUTH = Path("/var/lib/one/.one/one_auth")
 CONNECT_S, PING_S = 0.9, 2.0
-#: Long, because a call that is given up still keeps a connection of a server that is blocked.
-STATUS_S = 600.0
+#: ``oned`` loses a request now and then. The second call waits long, because one that is given up
+#: still keeps a connection of a server that is blocked.
+STATUS_S = 3.0, 600.0
 #: The supervisor's own server does not delay a round for longer.
 SENDING_S = 0.3
 #: TCP gives up on a machine that acknowledges nothing for this long.
 _SILENCE_MS = 3000
 #: All of them mean that the answer is unknown.
-ERRORS = (OSError, ValueError, SyntaxError, xmlrpc.client.Error)
+ERRORS = (
+    OSError,
+    ValueError,
+    SyntaxError,
+    ExpatError,
+    http.client.HTTPException,
+    xmlrpc.client.Error,
+)
 _NO_CHANGE = "UPDATE pool_control SET last_oid = 0 WHERE tablename = ''"
 
 
@@ -42,7 +52,10 @@ def ping(address: str, port: int) -> Presence:
 
 
 def read_status(address: str, port: int) -> Status:
-    body = _call(address, port, "one.zone.raftstatus", [], STATUS_S)
+    try:
+        body = _call(address, port, "one.zone.raftstatus", [], STATUS_S[0])
+    except TimeoutError:
+        body = _call(address, port, "one.zone.raftstatus", [], STATUS_S[1])
     match xmlrpc.client.loads(body.decode())[0]:
         case ([True, str(text), *_],):
             answer = ElementTree.fromstring(text)  # noqa: S314 - from a server of the zone
@@ -83,13 +96,12 @@ def _post(connection: socket.socket, method: str, values: list[str], timeout_s: 
     head = (
         f"POST /RPC2 HTTP/1.0\r\nContent-Type: text/xml\r\nContent-Length: {len(content)}\r\n\r\n"
     )
-    with connection, connection.makefile("rb") as stream:
+    # It is read by its length: a hook that oned starts meanwhile keeps the connection open.
+    with connection, http.client.HTTPResponse(connection) as answer:
         connection.settimeout(timeout_s)
         connection.sendall(head.encode() + content)
-        answer = stream.read()
-    if not answer.startswith(b"HTTP/"):
-        raise ValueError("the answer is not HTTP")
-    return answer.partition(b"\r\n\r\n")[2]
+        answer.begin()
+        return answer.read()
 
 
 def _connect(address: str, port: int) -> socket.socket:

@@ -82,7 +82,7 @@ class Log:
 
 @dataclass(frozen=True, slots=True)
 class Filter:
-    """The parameters of the packet filter, which ``firewall.py`` describes.
+    """The parameters of the packet filter, which ``filter_rules.py`` describes.
 
     :param peers: only their packets are judged.
     :param term: while this server leads, it gets only those refusals that name this term.

@@ -23,7 +23,8 @@ def _find_problem(seen: Observation) -> str:
     if seen.node.filter_error:
         return (
             f"it cannot load its packet filter ({seen.node.filter_error}); the kernel needs the "
-            "modules nf_tables, nft_compat, xt_mark, xt_owner, xt_recent, xt_socket, xt_string and ts_kmp"
+            "modules nf_tables, nft_compat, ts_kmp, xt_mark, xt_owner, xt_recent, xt_socket and "
+            "xt_string"
         )
     if seen.has_foreign_peers:
         return "the zone's servers need endpoints with http:// and an IPv4 address"

@@ -12,7 +12,7 @@ These rules give the filter its parameters, and end the states in which it leave
 
 - A leader is killed where it would have stepped down, once it has lost its quorum too.
 - A server that has outbid a living leader is restarted in the leader's term.
-- A follower does not stand for election while it is only slow, or rejects heartbeats.
+- A follower does not stand for election while it is only slow, rejects heartbeats, or has a rival.
 
 A quorum is judged by the answers to Raft's own calls. No server is killed for a silence alone.
 """
@@ -176,6 +176,22 @@ def _tend_follower(seen: Observation) -> Iterator[Action]:
         leaders = (one.server_id for one in seen.statuses if one.role is Role.LEADER)
         reason = "the leader has yet to correct its log"
         yield actions.Postpone(seen.term, next(leaders, -1), reason=reason)
+    elif is_election_near and seen.unheard_s < QUORUM_LOST * seen.node.election_s:
+        # All timers would expire together, and the loser would outbid the winner.
+        if (first := _find_first_candidate(seen)) not in (None, seen.node.server_id):
+            yield actions.Postpone(seen.term, -1, reason=f"server {first} stands first")
+
+
+def _find_first_candidate(seen: Observation) -> int | None:
+    """Of the followers of a lost leader, the one with the longest log and the lowest id."""
+    if seen.log is None or any(one.role is Role.LEADER for one in seen.statuses):
+        return None
+    ranks = [
+        (one.last_term, one.last_index, -one.server_id)
+        for one in seen.statuses
+        if (one.role, one.term) == (Role.FOLLOWER, seen.term)
+    ]
+    return -max([*ranks, (seen.log.last_term, seen.log.last_index, -seen.node.server_id)])[2]
 
 
 def _is_full(seen: Observation, least_mib: int) -> bool:

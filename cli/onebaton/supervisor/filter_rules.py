@@ -1,0 +1,128 @@
+"""The rules of the packet filter that holds the invariants of ``raft_rules.py``.
+
+Only iptables can search a packet for bytes, so its table ``mangle`` judges the packets of the other
+servers. Only nftables can turn one into a reset, which ends the connection on both sides: a call by
+gRPC would otherwise never end. The kernel notes what it has seen in lists of ``xt_recent``.
+"""
+
+from collections.abc import Iterator
+
+from onebaton.supervisor import wire
+from onebaton.supervisor.model import Filter
+from onebaton.supervisor.settings import Settings
+from onebaton.supervisor.zone_observer import CHALLENGED, HEARD, REJECTED
+
+TABLE = "inet onebaton_supervisor"
+#: The image's units read the first list too. The second has an entry for each server.
+LED, CONFIRMED = "led", "confirmed"
+#: A granted vote protects a new leader until it has sent its first heartbeat.
+_BACKED = "backed"
+#: A packet with the first mark is answered by a reset. With the second, it becomes one.
+_REJECT_MARK, _RESET_MARK = 0x6F6E6561, 0x6F6E6562
+#: Newer kernels skip ``tcp flags set``, which writes the header's length too. The urgent pointer
+#: takes the difference of the flags, so that the checksum stays valid.
+_TURN_INTO_RESET = "tcp flags == psh | ack @th,144,16 set 0x14 @th,104,8 set 0x04"
+#: The kernel also repeats the last calls of a killed ``oned``. Their sockets have no owner.
+_IS_ALIVE = "-m owner --socket-exists"
+_HOOKS = {"INPUT": "onebaton-in", "OUTPUT": "onebaton-out"}
+#: The chains for packets from and to another server.
+_FROM, _TO = "onebaton-from", "onebaton-to"
+
+
+def format_nftables(chosen: Filter, settings: Settings) -> str:
+    ports = f"{{ {settings.port}, {settings.grpc_port} }}"
+    # The supervisor runs as root, and still has to see when a server is back.
+    refusals = "".join(
+        f"ip daddr {one} tcp dport {ports} meta skuid != 0 reject with tcp reset\n"
+        for one in sorted(chosen.refused)
+    )
+    resets = (
+        f"meta mark {_RESET_MARK} {_TURN_INTO_RESET} accept\n"
+        f"meta mark {{ {_REJECT_MARK}, {_RESET_MARK} }} tcp flags & rst == 0 "
+        "reject with tcp reset\n"
+    )
+    return f"""table {TABLE}
+delete table {TABLE}
+table {TABLE} {{
+chain input {{ type filter hook input priority -20;
+{resets}}}
+chain output {{ type filter hook output priority -20;
+{resets}{refusals}}}
+}}
+"""
+
+
+def format_iptables(chosen: Filter, settings: Settings, present: str) -> str:
+    """The input of ``iptables-restore --noflush``, if the table has the rules ``present``."""
+    lines = ["*mangle", *(f":{chain} - [0:0]" for chain in (*_HOOKS.values(), _FROM, _TO))]
+    lines += [f"-I {hook} -j {own}" for hook, own in _HOOKS.items() if f"-j {own}\n" not in present]
+    for peer in sorted(chosen.peers):
+        lines += [f"-A onebaton-in -s {peer} -j {_FROM}", f"-A onebaton-out -d {peer} -j {_TO}"]
+    following_s = max(1, 2 * settings.broadcast_timeout_ms // 1000)
+    for port, protocol in (
+        (settings.port, wire.describe_xml_rpc(chosen.trusted_term)),
+        (settings.grpc_port, wire.describe_grpc(chosen.term, chosen.trusted_term)),
+    ):
+        for chain, side, rules in (
+            (_FROM, "dport", _judge_calls(protocol, chosen, following_s)),
+            (_FROM, "sport", _judge_answers(protocol)),
+            (_TO, "dport", [f"{_IS_ALIVE} {_has(protocol.replicate)} {_note(LED)}"]),
+            (_TO, "sport", _judge_own_answers(protocol, chosen)),
+        ):
+            lines += [f"-A {chain} -p tcp --{side} {port} {rule}" for rule in rules]
+    # The first packet ends this side's connection. When it is repeated, the other side is told.
+    lines.append(
+        f"-A {_FROM} -m mark --mark {_REJECT_MARK} -m socket -j MARK --set-mark {_RESET_MARK}"
+    )
+    return "\n".join([*lines, "COMMIT\n"])
+
+
+def _judge_calls(protocol: wire.Protocol, chosen: Filter, following_s: int) -> Iterator[str]:
+    for call in (protocol.vote, protocol.replicate):
+        yield f"{_is_noted(LED)} {_has(call)} {_reset(CHALLENGED)}"
+    if chosen.is_closed:
+        yield f"{_has(protocol.vote)} -j MARK --set-mark {_REJECT_MARK}"
+        yield f"{_has(protocol.replicate)} {_reset(REJECTED)}"
+    else:
+        # The candidate sends it again, so the successor of a planned step loses no round.
+        vote = f"-m mark ! --mark {_REJECT_MARK} {_has(protocol.vote)}"
+        for note in (HEARD, _BACKED):
+            yield f"{_is_noted(note)} --seconds {following_s} {vote} -j DROP"
+    for heartbeat in protocol.heartbeats:
+        # An address that no server has keeps the rule, and so its list, in the kernel.
+        senders = ",".join(sorted(chosen.distrusted)) or "127.0.0.1"
+        yield f"-s {senders} {_matches(heartbeat)} {_reset(REJECTED)}"
+
+
+def _judge_own_answers(protocol: wire.Protocol, chosen: Filter) -> Iterator[str]:
+    voiding = f" -j MARK --set-mark {_RESET_MARK}" if chosen.is_closed else ""
+    yield f"{_has(protocol.success)} {_note(HEARD)}{voiding}"
+
+
+def _judge_answers(protocol: wire.Protocol) -> Iterator[str]:
+    for refusal in protocol.refusals:
+        yield f"{_is_noted(LED)} {_matches(refusal)} {_reset(CHALLENGED)}"
+    for failed_login in protocol.failed_logins:
+        yield f"{_has(failed_login)} {_reset(CHALLENGED)}"
+    yield f"{_has(protocol.success)} -m recent --name onebaton-{CONFIRMED} --set {_note(_BACKED)}"
+
+
+def _has(content: bytes, negation: str = "") -> str:
+    # Unlike the algorithm bm, kmp finds bytes that are spread over a packet's buffers.
+    return f'-m string --algo kmp {negation}--hex-string "|{content.hex()}|"'
+
+
+def _matches(match: wire.Match) -> str:
+    return " ".join([*map(_has, match[0]), *(_has(content, "! ") for content in match[1])])
+
+
+def _note(name: str) -> str:
+    return f"-m recent --name onebaton-{name} --mask 0.0.0.0 --set"
+
+
+def _is_noted(name: str) -> str:
+    return f"-m recent --name onebaton-{name} --mask 0.0.0.0 --rcheck"
+
+
+def _reset(note: str) -> str:
+    return f"{_note(note)} -j MARK --set-mark {_REJECT_MARK}"
