@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 from tests.integration.mariadbd import LocalDatabase, mariadb_servers
 
-from onebaton.supervisor.database import NO_INDEX, AbsentError, Database, UnreadableError
-from onebaton.supervisor.model import Log
+from onebaton.supervisor.database import NO_INDEX, Database, DatabaseError
+from onebaton.supervisor.model import Log, Presence
 
 pytestmark = pytest.mark.integration
 
@@ -73,8 +73,11 @@ def test_the_term_is_written_as_it_is_read(socket: Path):
 
 
 def test_a_database_without_a_zone_is_not_taken_for_a_failure_of_mariadb(socket: Path):
-    for database in (Database("missing", str(socket)), with_log(socket, (1, 1))):
-        with pytest.raises(UnreadableError):
+    for database, presence in (
+        (Database("missing", str(socket)), Presence.ANSWERS),
+        (with_log(socket, (1, 1)), Presence.ANSWERS),
+        (Database("one", f"{socket}.missing"), Presence.REFUSES),
+    ):
+        with pytest.raises(DatabaseError) as caught:
             database.read_state(100)
-    with pytest.raises(AbsentError):
-        Database("one", f"{socket}.missing").read_state(0)
+        assert caught.value.presence is presence

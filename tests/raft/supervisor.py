@@ -183,8 +183,9 @@ class ModelSupervisor:
                 last_term=records[-1].term,
             )
         peers = {peer.address: self.readings[peer] for peer in node.peers}
-        is_absent = bool(database.faults["down"])
-        return Readings(log, is_absent, self.readings[node], peers, self.firewall.notes.copy())
+        presence = Presence.ANSWERS if log else Presence.HANGS
+        presence = Presence.REFUSES if database.faults["down"] else presence
+        return Readings(log, presence, self.readings[node], peers, self.firewall.notes.copy())
 
     # Hands
 

@@ -6,7 +6,7 @@ import sys
 import time
 
 from onebaton.supervisor import actions, api, programs
-from onebaton.supervisor.database import AbsentError, UnreadableError
+from onebaton.supervisor.database import DatabaseError
 from onebaton.supervisor.machine import Machine
 from onebaton.supervisor.observer import Observer
 from onebaton.supervisor.rules import decide
@@ -59,7 +59,7 @@ def _take(machine: Machine, action: actions.Action) -> None:
     text, priority = str(action), CRITICAL if is_critical else NOTICE
     try:
         machine.take(action)
-    except (*programs.ERRORS, *api.ERRORS, AbsentError, UnreadableError) as error:
+    except (*programs.ERRORS, *api.ERRORS, DatabaseError) as error:
         text, priority = f"{text}; that failed: {type(error).__name__} {error}", ERROR
     if action.is_quiet and priority != ERROR:
         return

@@ -6,14 +6,14 @@ from xml.etree import ElementTree
 
 import pymysql
 
-from onebaton.supervisor.model import Log
+from onebaton.supervisor.model import Log, Presence
 
 SOCKET = "/run/mysqld/mysqld.sock"
 TIMEOUT_S = 10
 #: A row with this index is no record.
 NO_INDEX = 2**64 - 1
-#: The client's number for a socket that no server listens at.
-_NO_SERVER = 2003
+#: By the client's number of an error. With any other one, MariaDB has answered.
+_PRESENCES = {2003: Presence.REFUSES, 2006: Presence.HANGS, 2013: Presence.HANGS}
 
 _STATE = """
 SELECT (SELECT body FROM system_attributes WHERE name = 'RAFT_STATE'),
@@ -31,12 +31,12 @@ WHERE marked.applied = 0 AND marked.log_index BETWEEN 1 AND %s
   AND previous.term <> marked.term LIMIT 1"""
 
 
-class AbsentError(Exception):
-    """MariaDB does not run."""
+class DatabaseError(Exception):
+    """MariaDB does not answer, or has no zone that can be read."""
 
-
-class UnreadableError(Exception):
-    """MariaDB does not answer in time, or has no zone that can be read."""
+    def __init__(self, number: int | None = None) -> None:
+        super().__init__(number)
+        self.presence = _PRESENCES.get(number or 0, Presence.ANSWERS)
 
 
 class Database:
@@ -58,7 +58,7 @@ class Database:
                 for server in listed.iterfind("SERVER_POOL/SERVER")
             }
         except (SyntaxError, TypeError, ValueError) as error:
-            raise UnreadableError from error
+            raise DatabaseError from error
         tail_term = next((term for (term,) in self._run(_TAIL_TERM, applied, NO_INDEX)), None)
         has_skipped = bool(self._run(_SKIPPED, applied))
         log = Log(term, voted_for, applied, last or 0, tail_term, has_skipped, last_term or 0)
@@ -91,5 +91,4 @@ class Database:
                 return tuple(cursor.fetchall())
         except pymysql.Error as error:
             self.close()
-            number = error.args[0] if error.args else None
-            raise (AbsentError if number == _NO_SERVER else UnreadableError)(number) from None
+            raise DatabaseError(error.args[0] if error.args else None) from None

@@ -30,13 +30,13 @@ class Status:
 
 
 class Presence(Enum):
-    """The result of a call that needs neither a login nor the database."""
+    """Whether an ``oned`` or a MariaDB answers at all, even with an error."""
 
     UNKNOWN = auto()
     ANSWERS = auto()
-    #: Its machine runs, but no ``oned`` listens there.
+    #: Its machine runs, but nothing listens there.
     REFUSES = auto()
-    #: Its machine accepts the connection, but ``oned`` is frozen or has no free connection.
+    #: Its machine accepts the connection, but it is frozen or has no free connection.
     HANGS = auto()
     UNREACHABLE = auto()
 
@@ -162,8 +162,7 @@ class Observation:
     :param is_listening: the port of this node's ``oned`` is open, or does not answer at all.
     :param is_blocked: ``oned`` does not tell its status, because it waits for its database.
     :param is_denied: ``oned`` refuses the login in ``one_auth``.
-    :param log: ``None`` if the database has not answered lately.
-    :param is_database_absent: MariaDB does not run. One that is only slow is not absent.
+    :param log: ``None`` if it could not be read lately.
     :param peers: empty if they are unknown, or if the zone does not list this server.
     :param has_foreign_peers: the zone lists servers that cannot be called by HTTP and IPv4.
     :param unheard_s: since ``oned`` last accepted a call of Raft, or began to listen.
@@ -178,7 +177,7 @@ class Observation:
     is_blocked: bool = False
     is_denied: bool = False
     log: Log | None = None
-    is_database_absent: bool = False
+    database: Presence = Presence.ANSWERS
     peers: tuple[Peer, ...] = ()
     has_foreign_peers: bool = False
     unheard_s: float = 0.0

@@ -98,15 +98,13 @@ class Observer:
     def _observe_zone(self, node: Node, now: float) -> Observation:
         self._database = database = self._database or DatabaseWatcher(self._settings)
         # Its thread finds the servers before it publishes the log that they belong to.
-        log = database.read_log(now)
+        log, presence = database.read(now)
         others, own_place = database.servers, (_LOOPBACK, self._settings.port)
         self._watch({*others.items(), own_place})
         own = self._servers[own_place]
         peers = {place[0]: self._servers[place].read() for place in others.items()}
         notes = self._machine.firewall.read_notes()
-        readings = Readings(
-            log, database.is_absent, own.read(), peers, notes, database.has_foreign_peers
-        )
+        readings = Readings(log, presence, own.read(), peers, notes, database.has_foreign_peers)
         seen = self._zone.observe(node, readings, now)
         is_asking = is_unsettled(seen)
         for server in self._servers.values():

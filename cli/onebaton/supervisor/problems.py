@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from onebaton.supervisor import actions
 from onebaton.supervisor.actions import Action
-from onebaton.supervisor.model import Observation, Presence, Role
+from onebaton.supervisor.model import Mode, Observation, Presence, Role
 
 #: A problem is reported once it has lasted this long.
 LASTING_S = 10.0
@@ -26,6 +26,9 @@ def _find_problem(seen: Observation) -> str:
             "modules nf_tables, nft_compat, ts_kmp, xt_mark, xt_owner, xt_recent, xt_socket and "
             "xt_string"
         )
+    is_member = seen.node.mode is Mode.MEMBER and seen.node.server_id >= 0
+    if is_member and seen.log is None and seen.database is Presence.ANSWERS:
+        return "root cannot read the tables of Raft in MariaDB"
     if seen.has_foreign_peers:
         return "the zone's servers need endpoints with http:// and an IPv4 address"
     if seen.is_denied and seen.log is not None:
@@ -33,9 +36,7 @@ def _find_problem(seen: Observation) -> str:
     if filtered := _list_filtered(seen):
         listed = ", ".join(filtered)
         return f"it cannot call the API of {listed}, although oned can; check the firewall"
-    if _is_blind(seen):
-        return "its packet filter does not recognise Raft's calls of this release"
-    return ""
+    return "its packet filter does not recognise this release's calls" if _is_blind(seen) else ""
 
 
 def _list_filtered(seen: Observation) -> list[str]:
@@ -48,11 +49,6 @@ def _list_filtered(seen: Observation) -> list[str]:
 
 
 def _is_blind(seen: Observation) -> bool:
-    """Whether Raft works, although the filter has noted none of its calls."""
-    if seen.role is Role.LEADER:
-        followers = [
-            one for one in seen.statuses if (one.role, one.term) == (Role.FOLLOWER, seen.term)
-        ]
-        return bool(followers) and not seen.node.has_led
+    """Whether the server follows a leader, although the filter has noted none of its calls."""
     is_unheard = seen.unheard_s >= _SURELY_HEARD_S + seen.node.election_s
     return seen.role is Role.FOLLOWER and is_unheard and not (seen.is_blocked or seen.is_rejecting)

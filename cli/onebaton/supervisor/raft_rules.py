@@ -49,6 +49,7 @@ HANDICAP = 3.5
 TERM_GAP = 1000
 #: Of free space for the database: ``oned`` is stopped, and it may start again.
 FULL_MIB, ROOM_MIB = 16, 32
+_DOWN = (Presence.REFUSES, Presence.HANGS)
 
 
 def is_unsettled(seen: Observation) -> bool:
@@ -130,8 +131,8 @@ def tend_server(seen: Observation) -> Iterator[Action]:
         yield actions.Kill(reason="it has taken a failed login for term -1")
     if not seen.can_be_outvoted:
         return
-    if seen.log is None:
-        wait_s = RESTART_S if seen.is_database_absent else HUNG_S
+    if seen.database in _DOWN:
+        wait_s = RESTART_S if seen.database is Presence.REFUSES else HUNG_S
         yield actions.Kill(reason="MariaDB does not answer", after_s=wait_s)
     if _is_full(seen, FULL_MIB) and len(seen.statuses) >= seen.majority:
         # One after another: if all disks are full, the later servers are needed, and stay.
@@ -176,22 +177,24 @@ def _tend_follower(seen: Observation) -> Iterator[Action]:
         leaders = (one.server_id for one in seen.statuses if one.role is Role.LEADER)
         reason = "the leader has yet to correct its log"
         yield actions.Postpone(seen.term, next(leaders, -1), reason=reason)
-    elif is_election_near and seen.unheard_s < QUORUM_LOST * seen.node.election_s:
+    elif is_election_near and (first := _find_rival(seen)) is not None:
         # All timers would expire together, and the loser would outbid the winner.
-        if (first := _find_first_candidate(seen)) not in (None, seen.node.server_id):
-            yield actions.Postpone(seen.term, -1, reason=f"server {first} stands first")
+        yield actions.Postpone(seen.term, -1, reason=f"server {first} stands first")
 
 
-def _find_first_candidate(seen: Observation) -> int | None:
-    """Of the followers of a lost leader, the one with the longest log and the lowest id."""
-    if seen.log is None or any(one.role is Role.LEADER for one in seen.statuses):
+def _find_rival(seen: Observation) -> int | None:
+    """Just before the first election: another follower with a longer log, or else a lower id."""
+    has_leader = any(one.role is Role.LEADER for one in seen.statuses)
+    if seen.log is None or has_leader or seen.unheard_s >= QUORUM_LOST * seen.node.election_s:
         return None
+    own = seen.log.last_term, seen.log.last_index, -seen.node.server_id
     ranks = [
         (one.last_term, one.last_index, -one.server_id)
         for one in seen.statuses
         if (one.role, one.term) == (Role.FOLLOWER, seen.term)
     ]
-    return -max([*ranks, (seen.log.last_term, seen.log.last_index, -seen.node.server_id)])[2]
+    first = max([own, *ranks])
+    return None if first == own else -first[2]
 
 
 def _is_full(seen: Observation, least_mib: int) -> bool:
@@ -207,7 +210,7 @@ def _has_invalid_term(state: Log | Status) -> bool:
 
 def prepare_start(seen: Observation) -> Action:
     log, leader = seen.log, seen.find_leader()
-    if seen.is_database_absent:
+    if seen.database in _DOWN:
         return actions.Wait(reason="MariaDB does not answer")
     if log is None:
         return actions.Start(reason="its log cannot be read", after_s=2 * ASKING_S)

@@ -1,6 +1,5 @@
 """Threads that ask again and again, so that one who does not answer delays no decision."""
 
-import math
 import socket
 import threading
 import time
@@ -8,7 +7,7 @@ from collections.abc import Callable
 from urllib.parse import urlsplit
 
 from onebaton.supervisor import api
-from onebaton.supervisor.database import AbsentError, Database, UnreadableError
+from onebaton.supervisor.database import Database, DatabaseError
 from onebaton.supervisor.model import FRESH_S, Log, Presence
 from onebaton.supervisor.settings import Settings
 from onebaton.supervisor.zone_observer import ServerReading
@@ -82,16 +81,16 @@ class DatabaseWatcher:
 
     def __init__(self, settings: Settings) -> None:
         self.servers: dict[str, int] = {}
-        self.is_absent = self.has_foreign_peers = False
-        self._log: tuple[float, Log | None] = -math.inf, None
+        self.has_foreign_peers = False
+        self._state: tuple[float, Log | None, Presence] = time.monotonic(), None, Presence.UNKNOWN
         self._endpoints: dict[int, str] = {}
         self._settings, self._database = settings, Database(settings.database)
         self._loop = Loop(self._ask, self._database.close)
 
-    def read_log(self, now: float) -> Log | None:
+    def read(self, now: float) -> tuple[Log | None, Presence]:
         self._loop.require_alive()
-        asked_at, log = self._log
-        return log if now - asked_at < FRESH_S else None
+        asked_at, log, presence = self._state
+        return (log, presence) if now - asked_at < FRESH_S else (None, Presence.HANGS)
 
     def stop(self) -> None:
         self._loop.stop()
@@ -100,13 +99,13 @@ class DatabaseWatcher:
         now = time.monotonic()
         try:
             log, endpoints = self._database.read_state(self._settings.zone_id)
-        except (AbsentError, UnreadableError) as error:
-            self._log, self.is_absent = (now, None), isinstance(error, AbsentError)
+        except DatabaseError as error:
+            self._state = now, None, error.presence
             return
         if endpoints != self._endpoints or self.has_foreign_peers:
             located, self._endpoints = self._locate_others(endpoints), endpoints
             self.servers, self.has_foreign_peers = located or {}, located is None
-        self._log, self.is_absent = (now, log), False
+        self._state = now, log, Presence.ANSWERS
 
     def _locate_others(self, endpoints: dict[int, str]) -> dict[str, int] | None:
         """Locate the other servers; none unless this one is listed, and all have own addresses."""

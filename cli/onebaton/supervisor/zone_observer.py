@@ -40,7 +40,7 @@ class Readings(NamedTuple):
     """``notes`` has a value for each name, which changes with each packet that is noted."""
 
     log: Log | None
-    is_database_absent: bool
+    database: Presence
     own: ServerReading
     peers: Mapping[str, ServerReading]
     notes: Mapping[str, object]
@@ -66,6 +66,9 @@ class ZoneObserver:
                 name: now for name, note in readings.notes.items() if note != self._notes.get(name)
             }
         self._notes = readings.notes
+        # A later server may get the address of one that was deleted.
+        for name in times.keys() - {HEARD, CHALLENGED, REJECTED, *readings.peers}:
+            del times[name]
         if node.process is not Process.RUNNING or not is_listening:
             times[HEARD] = self._down_at = now
         self._previous = seen = Observation(
@@ -75,7 +78,7 @@ class ZoneObserver:
             is_blocked=now - own.waiting_since >= BLOCKED_S,
             is_denied=own.is_denied and own.asked_at > self._down_at,
             log=log,
-            is_database_absent=readings.is_database_absent,
+            database=readings.database,
             peers=tuple(self._observe_peer(node, *one, now) for one in readings.peers.items()),
             has_foreign_peers=readings.has_foreign_peers,
             unheard_s=now - times.setdefault(HEARD, now),

@@ -26,7 +26,8 @@ MARK_AFTER_PURGE = """mariadb opennebula -e "
   DELETE FROM logdb WHERE log_index < @marked AND applied = 1;
   UPDATE logdb SET applied = 0, timestamp = 0 WHERE log_index = @marked" """
 
-pytestmark = [pytest.mark.timeout(3600), pytest.mark.usefixtures("packages", "_again")]
+pytestmark = [pytest.mark.timeout(3600), pytest.mark.usefixtures("packages")]
+repeated = pytest.mark.usefixtures("_again")
 
 
 @pytest.fixture(scope="module")
@@ -46,27 +47,33 @@ def on_all(rounds: Rounds, act: Callable[[str], object]) -> None:
         list(threads.map(act, rounds.lab.running()))
 
 
+@repeated
 def test_one_failed_link(rounds: Rounds):
     assert rounds.survive_as_modelled([Fault(Kind.LINKS, 0, 45, links=link_groups((0,), (1,)))])
 
 
+@repeated
 def test_a_wrong_login(rounds: Rounds):
     rounds.survive_as_modelled([Fault(Kind.WRONG_LOGIN, 0, 20, ALL)])
 
 
+@repeated
 def test_a_power_cut_during_a_partition(rounds: Rounds):
     partition = Fault(Kind.LINKS, 0, 17, links=link_groups((0,), FOLLOWERS))
     rounds.survive_as_modelled([partition, Fault(Kind.POWER_CUT, 14, 1, ALL)])
 
 
+@repeated
 def test_a_dump_on_both_followers(rounds: Rounds):
     assert rounds.survive_as_modelled([Fault(Kind.LOCKED_DATABASE, 0, 15, FOLLOWERS)])
 
 
+@repeated
 def test_all_are_cut_off_from_each_other(rounds: Rounds):
     rounds.survive_as_modelled([Fault(Kind.LINKS, 0, 20, links=link_groups(ALL, ALL))])
 
 
+@repeated
 def test_an_idle_zone_is_left_alone(rounds: Rounds):
     """Low source ports are dropped, and each server has a harmless mark without a predecessor."""
     lab, leader = rounds.lab, rounds.lab.leader()
@@ -81,6 +88,7 @@ def test_an_idle_zone_is_left_alone(rounds: Rounds):
     assert [*map(lab.started_at, lab.running())] == started_at
 
 
+@repeated
 def test_a_follower_starts_in_a_disabled_zone(rounds: Rounds):
     """It is the former leader, with a record that the zone has never accepted."""
     lab, (former, *others) = rounds.lab, rounds.list_servers()
@@ -97,6 +105,7 @@ def test_a_follower_starts_in_a_disabled_zone(rounds: Rounds):
     rounds.survive("a start in a disabled zone", replace_leader)
 
 
+@repeated
 def test_all_have_taken_term_minus_one(rounds: Rounds):
     lab, api = rounds.lab, OneZone(Secret(rounds.lab.session))
     before = lab.raft(lab.leader())["TERM"]
@@ -105,3 +114,24 @@ def test_all_have_taken_term_minus_one(rounds: Rounds):
     wait_for_none(lambda: list_unsound(lab, lab.running()))
     assert before < lab.raft(lab.leader())["TERM"] < before + 5000
     rounds.survive("after term -1", lambda: None)
+
+
+def test_a_full_disk_and_a_stuck_driver(rounds: Rounds):
+    lab = rounds.lab
+    rounds.survive("a full disk", lambda: outages.fill_disk(lab, rounds.list_servers()[1], 10))
+    rounds.survive("a stuck driver", lambda: outages.kill_oned_before_its_driver(lab, lab.leader()))
+
+
+def test_a_write_under_which_mariadb_dies_is_reported(rounds: Rounds):
+    """Only a change of OpenNebula can prevent this loss."""
+    lab, servers = rounds.lab, rounds.list_servers()
+    group = lab.call(lab.vip, "one.secgroup.allocate", 'NAME="before"')
+    faults = Fault(Kind.LOCKED_DATABASE, 0, 4, (0,)), Fault(Kind.KILLED_DATABASE, 3, 0, (0,))
+    with ThreadPoolExecutor() as threads:
+        threads.submit(outages.cause, lab, servers, faults)
+        time.sleep(1.5)
+        lab.call(lab.vip, "one.secgroup.rename", group, "after")
+    rounds.survive("after MariaDB's death", lambda: None)
+    assert "<NAME>before<" in lab.call(lab.vip, "one.secgroup.info", group)
+    done = [row["text"] for row in lab.status()["supervisor_actions"]]
+    assert any("may have acknowledged a write" in text for text in done), done

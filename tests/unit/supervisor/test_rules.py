@@ -70,7 +70,7 @@ def test_a_leader_waits_for_followers_that_are_slow_or_stopped(presence: Presenc
 
 
 def test_a_database_gets_time_to_restart_and_more_to_answer():
-    absent, hanging = (only(LEADER, log=None, is_database_absent=one) for one in (True, False))
+    absent, hanging = (only(LEADER, log=None, database=one) for one in (STOPPED, Presence.HANGS))
     assert type(absent) is type(hanging) is actions.Kill
     assert 6 < absent.after_s < hanging.after_s
 
@@ -132,7 +132,7 @@ def test_a_term_is_lowered_only_when_no_candidate_can_count_the_vote():
 
 
 def test_a_start_waits_for_the_database_and_for_free_space():
-    assert kinds(STARTING, log=None, is_database_absent=True) == [actions.Wait]
+    assert kinds(STARTING, log=None, database=STOPPED) == [actions.Wait]
     assert kinds(STARTING, free_mib=1) == [actions.Wait, actions.RaiseAlarm]
 
 
@@ -196,7 +196,7 @@ def test_disks_are_hidden_only_if_another_server_leads():
         (vary(FOLLOWER, is_denied=True), "one_auth"),
         (vary(FOLLOWER, peers=(), has_foreign_peers=True), "IPv4"),
         (vary(FOLLOWER, unheard_s=60.0), "does not recognise"),
-        (vary(LEADER, has_led=False), "does not recognise"),
+        (vary(LEADER, log=None), "MariaDB"),
     ],
 )
 def test_a_supervisor_that_cannot_do_its_job_only_says_so(seen: Observation, cause: str):
@@ -238,7 +238,7 @@ def peers_at(*addresses: str) -> st.SearchStrategy:
 
 def observations(**fixed: st.SearchStrategy) -> st.SearchStrategy:
     flags = (
-        *("is_listening", "is_blocked", "is_rejecting", "is_database_absent", "has_led"),
+        *("is_listening", "is_blocked", "is_rejecting", "has_led"),
         *("has_any_address", "has_all_addresses", "may_have_led", "has_yielded"),
     )
     logs = st.builds(
@@ -253,6 +253,7 @@ def observations(**fixed: st.SearchStrategy) -> st.SearchStrategy:
     )
     fields = {
         "process": st.sampled_from(Process),
+        "database": st.sampled_from(Presence),
         "status": STATUSES,
         "log": st.none() | logs,
         "peers": peers_at(SECOND, THIRD),
