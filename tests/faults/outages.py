@@ -60,7 +60,9 @@ def _split(lab: HostedLab, servers: Sequence[str], fault: Fault) -> Iterator[Cal
             f"ip saddr {servers[a]} tcp dport {PORTS} drop" for a, b in fault.links if b == number
         ]
         rules += [
-            f"ip saddr {servers[b]} tcp sport {PORTS} drop" for a, b in fault.links if a == number
+            f"iif != lo ip saddr {servers[b]} tcp sport {PORTS} drop"
+            for a, b in fault.links
+            if a == number
         ]
         if rules:
             yield partial(_filter, {"input": rules}, lab, address, fault.seconds)

@@ -22,6 +22,7 @@ CLONE_NEWNET = 0x40000000
 OWN, PEER, CLIENT, XML, GRPC = "127.0.0.2", "127.0.0.3", "127.0.0.4", 2633, 2634
 PEERS, TERM = frozenset({PEER}), 202
 NO_FED_INDEX = b"H" + b"\xff" * 9 + b"\x01"
+POST = b"POST /RPC2 HTTP/1.1\r\n\r\n"
 WINDOW_UPDATE = b"\0\0\x04\x08\0\0\0\0\0\0?\0\x05"
 each_port = pytest.mark.parametrize("port", [XML, GRPC], ids=["XML-RPC", "gRPC"])
 
@@ -52,13 +53,13 @@ def replicate(port: int, term: int, sql: str = "") -> bytes:
         return grpc_call(b"ReplicateLog", b"\n\x01S\x18\r " + varint(term) + record)
     long, index = xmlrpc.Long, 14 * bool(sql)
     numbers = [0, long(13), term, long(index), term * bool(sql), long(index), 0, long(-1)]
-    return xmlrpc.write_call("one.zone.replicate", ["S", *numbers, sql])
+    return POST + xmlrpc.write_call("one.zone.replicate", ["S", *numbers, sql])
 
 
 def vote(port: int) -> bytes:
     if port == GRPC:
         return grpc_call(b"Vote", b"\n\x01S\x10\xcb\x01\x18\x01 \x0f(\x02")
-    return xmlrpc.write_call("one.zone.voterequest", ["S", 203, 1, xmlrpc.Long(15), 2])
+    return POST + xmlrpc.write_call("one.zone.voterequest", ["S", 203, 1, xmlrpc.Long(15), 2])
 
 
 def success(port: int) -> bytes:
@@ -91,7 +92,7 @@ def wall(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[firewall.F
 
 
 def exchange(caller: str, callee: str, port: int, call: bytes, answer: bytes = b".") -> str:
-    """What becomes of a call: answered, dropped, or reset on its way there or back."""
+    """What becomes of a call: answered, dropped, or rejected on its way there or back."""
     with (
         socket.create_server(("", port)) as server,
         socket.create_connection((callee, port), 0.1, (caller, 0)) as near,
@@ -104,13 +105,16 @@ def exchange(caller: str, callee: str, port: int, call: bytes, answer: bytes = b
         ):
             sender.sendall(content)
             try:
-                assert receiver.recv(65536) == content
+                if (received := receiver.recv(65536)) != content:
+                    assert received == b"STPO" + content[4:]
+                    return f"{name} rejected"
             except ConnectionResetError:
+                assert receiver.getsockname()[1] != XML, "that can end oned"
                 if sender.getsockname()[0] == PEER:
                     sender.settimeout(2)
                     with pytest.raises(ConnectionResetError):
                         sender.recv(1)
-                return f"{name} reset"
+                return f"{name} rejected"
             except TimeoutError:
                 return f"{name} dropped"
     return "answered"
@@ -125,10 +129,10 @@ def test_nothing_of_another_term_reaches_a_leader(wall: firewall.Firewall, port:
     lead(port)
     assert (wall.has_led, {*wall.read_notes()}) == (True, {PEER})
     outdated = refusal(port, TERM + 1, f"Leader term ({TERM}) is outdated ({TERM + 1})")
-    assert exchange(OWN, PEER, port, replicate(port, TERM), outdated) == "answer reset"
+    assert exchange(OWN, PEER, port, replicate(port, TERM), outdated) == "answer rejected"
     assert "challenged" in wall.read_notes()
     for call in (vote(port), replicate(port, TERM + 1), replicate(port, TERM + 1, "DO 0")):
-        assert exchange(PEER, OWN, port, call) == "call reset"
+        assert exchange(PEER, OWN, port, call) == "call rejected"
     wall.end_protection()
     time.sleep(1)
     assert exchange(PEER, OWN, port, vote(port)) == "answered"
@@ -149,7 +153,7 @@ def test_no_server_takes_a_failed_login_for_a_term():
     text = "[one.zone.voterequest] User couldn't be authenticated, aborting call."
     assert (
         exchange(OWN, PEER, XML, vote(XML), xmlrpc.write_answer([False, text, 256, -1]))
-        == "answer reset"
+        == "answer rejected"
     )
 
 
@@ -175,7 +179,7 @@ def test_only_heartbeats_of_a_distrusted_server_are_rejected(wall: firewall.Fire
     assert exchange(PEER, OWN, port, replicate(port, TERM)) == "answered"
     assert exchange(PEER, OWN, port, replicate(port, TERM + 1, "DO 0")) == "answered"
     assert "rejected" not in wall.read_notes()
-    assert exchange(PEER, OWN, port, replicate(port, TERM + 1)) == "call reset"
+    assert exchange(PEER, OWN, port, replicate(port, TERM + 1)) == "call rejected"
     assert "rejected" in wall.read_notes()
 
 
@@ -183,8 +187,8 @@ def test_only_heartbeats_of_a_distrusted_server_are_rejected(wall: firewall.Fire
 def test_a_blocked_server_neither_takes_nor_confirms_a_call(wall: firewall.Firewall, port: int):
     wall.load(Filter(PEERS, TERM, is_closed=True))
     for call in (vote(port), replicate(port, TERM, "DO 0")):
-        assert exchange(PEER, OWN, port, call) == "call reset"
-    assert exchange(PEER, OWN, port, b"an earlier call", success(port)) == "answer reset"
+        assert exchange(PEER, OWN, port, call) == "call rejected"
+    assert exchange(PEER, OWN, port, b"an earlier call", success(port)) == "answer rejected"
 
 
 @each_port

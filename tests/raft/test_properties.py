@@ -24,6 +24,12 @@ def test_random_faults_lose_no_write_and_cause_no_harm(first: int):
         assert outcome.violations == [] or outcome.is_beyond_help, str(schedule)
 
 
+@pytest.mark.parametrize("seed", [629, 15481, 52197, 52769])
+def test_schedules_that_once_lost_writes(seed: int):
+    schedule = Schedule.of(seed)
+    assert [play(schedule, ModelSupervisor, timing).violations for timing in range(5)] == [[]] * 5
+
+
 @each_protocol
 @pytest.mark.parametrize(
     "fault",

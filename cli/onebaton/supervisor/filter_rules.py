@@ -1,7 +1,7 @@
 """The rules of the packet filter that holds the invariants of ``raft_rules.py``.
 
 Only iptables can search a packet for bytes, so its table ``mangle`` judges the packets of the other
-servers. Only nftables can turn one into a reset, which ends the connection on both sides: a call by
+servers. Only nftables can change one, so that the call ends on both sides: a call by
 gRPC would otherwise never end. The kernel notes what it has seen in lists of ``xt_recent``.
 """
 
@@ -22,6 +22,8 @@ _REJECT_MARK, _RESET_MARK = 0x6F6E6561, 0x6F6E6562
 #: Newer kernels skip ``tcp flags set``, which writes the header's length too. The urgent pointer
 #: takes the difference of the flags, so that the checksum stays valid.
 _TURN_INTO_RESET = "tcp flags == psh | ack @th,144,16 set 0x14 @th,104,8 set 0x04"
+#: Without timestamps, and with them.
+_TCP_HEADER_WORDS = (5, 8)
 #: The kernel also repeats the last calls of a killed ``oned``. Their sockets have no owner.
 _IS_ALIVE = "-m owner --socket-exists"
 _HOOKS = {"INPUT": "onebaton-in", "OUTPUT": "onebaton-out"}
@@ -36,20 +38,33 @@ def format_nftables(chosen: Filter, settings: Settings) -> str:
         f"ip daddr {one} tcp dport {ports} meta skuid != 0 reject with tcp reset\n"
         for one in sorted(chosen.refused)
     )
+    marked = f"meta mark {{ {_REJECT_MARK}, {_RESET_MARK} }}"
+    garbling = "".join(
+        f"{marked} tcp dport {settings.port} {_garble(words)} accept\n"
+        for words in _TCP_HEADER_WORDS
+    )
     resets = (
-        f"meta mark {_RESET_MARK} {_TURN_INTO_RESET} accept\n"
-        f"meta mark {{ {_REJECT_MARK}, {_RESET_MARK} }} tcp flags & rst == 0 "
-        "reject with tcp reset\n"
+        f"meta mark {_RESET_MARK} tcp dport != {settings.port} {_TURN_INTO_RESET} accept\n"
+        f"{marked} tcp flags & rst == 0 reject with tcp reset\n"
     )
     return f"""table {TABLE}
 delete table {TABLE}
 table {TABLE} {{
 chain input {{ type filter hook input priority -20;
-{resets}}}
+{garbling}{resets}}}
 chain output {{ type filter hook output priority -20;
 {resets}{refusals}}}
 }}
 """
+
+
+def _garble(header_words: int) -> str:
+    """Swap the halves of "POST", which keeps the checksum. ``oned`` then answers with an error.
+
+    Its XML-RPC server exits if a connection is reset before it has begun to read.
+    """
+    method = f"@th,{32 * header_words},32"
+    return f"tcp doff {header_words} {method} 0x{b'POST'.hex()} {method} set 0x{b'STPO'.hex()}"
 
 
 def format_iptables(chosen: Filter, settings: Settings, present: str) -> str:

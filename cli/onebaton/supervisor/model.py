@@ -1,5 +1,6 @@
 """What the supervisor knows of its node and of the other servers at one moment."""
 
+import math
 from dataclasses import dataclass
 from enum import Enum, IntEnum, auto
 
@@ -40,6 +41,10 @@ class Presence(Enum):
     HANGS = auto()
     UNREACHABLE = auto()
 
+    @property
+    def is_silent(self) -> bool:
+        return self in (Presence.HANGS, Presence.UNREACHABLE)
+
 
 @dataclass(frozen=True, slots=True)
 class Peer:
@@ -47,18 +52,16 @@ class Peer:
 
     :param status: ``None`` without a fresh answer. A settled supervisor does not ask.
     :param unconfirmed_s: since it last accepted a heartbeat or a record of this node's ``oned``.
-    :param has_returned: it was silent in the previous observation, and is not in this one.
+    :param reached_s: since it was last silent.
+    :param has_returned: it has been silent and unconfirmed for long, and has just answered.
     """
 
     address: str
     presence: Presence = Presence.ANSWERS
     status: Status | None = None
     unconfirmed_s: float = 0.0
+    reached_s: float = math.inf
     has_returned: bool = False
-
-    @property
-    def is_silent(self) -> bool:
-        return self.presence in (Presence.HANGS, Presence.UNREACHABLE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -169,6 +172,7 @@ class Observation:
     :param unchallenged_s: since the filter last kept something from this leader.
     :param is_rejecting: the filter has just rejected a distrusted heartbeat.
     :param stalled_s: for how long the tail's first record has been waiting.
+    :param earlier_term: ``term`` of the previous observation.
     """
 
     node: Node
@@ -181,9 +185,10 @@ class Observation:
     peers: tuple[Peer, ...] = ()
     has_foreign_peers: bool = False
     unheard_s: float = 0.0
-    unchallenged_s: float = float("inf")
+    unchallenged_s: float = math.inf
     is_rejecting: bool = False
     stalled_s: float = 0.0
+    earlier_term: int = 0
 
     @property
     def majority(self) -> int:
@@ -207,7 +212,8 @@ class Observation:
     @property
     def term(self) -> int:
         """A new term is stored only after ``oned`` has taken it."""
-        return max(one.term if one is not None else 0 for one in (self.status, self.log))
+        known = (one.term for one in (self.status, self.log) if one is not None)
+        return max(known, default=self.earlier_term)
 
     @property
     def quiet_s(self) -> float:

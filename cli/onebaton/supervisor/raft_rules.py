@@ -18,6 +18,7 @@ A quorum is judged by the answers to Raft's own calls. No server is killed for a
 """
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from onebaton.supervisor import actions
 from onebaton.supervisor.actions import Action
@@ -27,6 +28,7 @@ from onebaton.supervisor.model import (
     Filter,
     Log,
     Observation,
+    Peer,
     Presence,
     Process,
     Role,
@@ -39,6 +41,8 @@ ELECTION_NEAR, QUORUM_LOST = 0.5, 0.8
 RESTART_S, HUNG_S = 10.0, 30.0
 #: No round of vote requests takes this long.
 ROUND_S = 60.0
+#: A server that has outbid the leader gets this long to correct itself.
+OUTBID_S = 120.0
 #: A start waits this long for the others' answers, and for the node to hide its disks.
 ASKING_S, HIDING_S = 1.5, 60.0
 #: A server that has skipped a record leads this long before it yields.
@@ -72,48 +76,42 @@ def is_unsettled(seen: Observation) -> bool:
 
 def choose_filter(seen: Observation, present: Filter) -> Filter:
     log, peers = seen.log, frozenset(peer.address for peer in seen.peers)
+    # Calls that wait together are answered in no order: it could accept a record, and vote for a
+    # candidate that lacks it. Each of them would also keep one of oned's few connections.
+    is_unheard = seen.unheard_s >= ELECTION_NEAR * seen.node.election_s
+    is_closed = seen.is_blocked and is_unheard and not seen.leads
     if log is None:
-        return present
+        return replace(present, is_closed=is_closed)
     # A server that has not voted for itself can lead in the next term at the earliest.
     has_stood = log.voted_for == seen.node.server_id or seen.role is Role.LEADER
     term = seen.term if has_stood else seen.term + 1
     if seen.role is Role.LEADER:
         return Filter(peers, term)
-    distrusted = _list_distrusted(seen, log)
-    # Calls that wait together are answered in no order: it could accept a record, and vote for a
-    # candidate that lacks it. Each of them would also keep one of oned's few connections.
-    is_closed = seen.is_blocked and seen.unheard_s >= ELECTION_NEAR * seen.node.election_s
+    distrusted = frozenset(peer.address for peer in seen.peers if _may_lack_tail(seen, log, peer))
     trusted_term = log.last_term if distrusted else 0
     return Filter(peers, term, distrusted, trusted_term, _list_refused(seen, log), is_closed)
 
 
-def _list_distrusted(seen: Observation, log: Log) -> frozenset[str]:
-    """Those that may lack the tail. A leader confirms each record with its next heartbeat."""
-    if seen.stalled_s < 3 * seen.node.heartbeat_s:
-        return frozenset()
-    return frozenset(
-        peer.address
-        for peer in seen.peers
-        if peer.status is None
-        or peer.status.last_term != log.last_term
-        or peer.status.last_index < log.last_index
-    )
+def _may_lack_tail(seen: Observation, log: Log, peer: Peer) -> bool:
+    status = peer.status
+    if status and status.last_term == log.last_term and status.last_index >= log.last_index:
+        return False
+    # A leader with a quorum confirms each record with its next heartbeat.
+    patience_s = 3 * seen.node.heartbeat_s
+    # Where two are no majority, a tail can arrive just as a silent server returns as the leader.
+    return seen.stalled_s >= patience_s or (seen.majority > 2 and peer.reached_s < 2 * patience_s)
 
 
 def _list_refused(seen: Observation, log: Log) -> frozenset[str]:
     timeouts = seen.unheard_s / seen.node.election_s
     if timeouts < ELECTION_NEAR:
         return frozenset()
-    if (
-        log.has_skipped
-        and not seen.node.is_successor
-        and seen.can_be_outvoted
-        and timeouts < HANDICAP
-    ):
+    has_rivals = seen.can_be_outvoted and not seen.node.is_successor
+    if log.has_skipped and has_rivals and timeouts < HANDICAP:
         return frozenset(peer.address for peer in seen.peers)
     # A candidate asks one server after another, and waits seconds for a silent one. Meanwhile the
     # other survivor reaches a higher term, and the two can outbid each other for minutes.
-    silent = frozenset(peer.address for peer in seen.peers if peer.is_silent)
+    silent = frozenset(peer.address for peer in seen.peers if peer.presence.is_silent)
     return silent if 1 + len(seen.peers) - len(silent) >= seen.majority else frozenset()
 
 
@@ -142,21 +140,19 @@ def tend_server(seen: Observation) -> Iterator[Action]:
 
 def _tend_leader(seen: Observation) -> Iterator[Action]:
     log, no_quorum_s, election_s = seen.log, seen.no_quorum_s, seen.node.election_s
-    is_challenged = seen.unchallenged_s < no_quorum_s - seen.quiet_s or any(
-        status.term > seen.term for status in seen.statuses if log is not None
-    )
+    is_outbid = log is not None and any(status.term > seen.term for status in seen.statuses)
+    is_challenged = is_outbid or seen.unchallenged_s < no_quorum_s - seen.quiet_s
     if is_challenged and no_quorum_s >= QUORUM_LOST * election_s:
         yield actions.Kill(reason="it has lost its quorum, and the others no longer follow it")
+    elif is_outbid:
+        # Only an election lets a server without a working supervisor follow again.
+        yield actions.Kill(reason="a server has stayed in a later term", after_s=OUTBID_S)
     for peer in seen.peers:
         # A call by gRPC has no deadline, so it waits forever for an answer that was lost.
-        if (
-            peer.status is not None
-            and peer.status.term <= seen.term
-            and peer.unconfirmed_s >= election_s
-        ):
-            yield actions.Reconnect(
-                peer.address, reason="it runs, but confirms nothing", after_s=FRESH_S
-            )
+        could_follow = peer.status is not None and peer.status.term <= seen.term
+        if could_follow and peer.unconfirmed_s >= election_s:
+            reason = "it runs, but confirms nothing"
+            yield actions.Reconnect(peer.address, reason=reason, after_s=FRESH_S)
     if log is None or seen.role is not Role.LEADER:
         return
     if log.last_term < seen.term < NO_TERM:

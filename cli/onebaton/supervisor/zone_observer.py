@@ -57,6 +57,7 @@ class ZoneObserver:
         #: A tail that is there at the first look may have been waiting for long.
         self._tail: tuple[int, float] | None = None
         self._down_at = -math.inf
+        self._silent_at: dict[str, float] = {}
 
     def observe(self, node: Node, readings: Readings, now: float) -> Observation:
         log, own, times = readings.log, readings.own, self._times
@@ -85,6 +86,7 @@ class ZoneObserver:
             unchallenged_s=now - times[CHALLENGED],
             is_rejecting=now - times[REJECTED] < 3 * node.heartbeat_s,
             stalled_s=self._measure_stall(log, now),
+            earlier_term=self._previous.term if self._previous is not None else 0,
         )
         return seen
 
@@ -102,16 +104,19 @@ class ZoneObserver:
         if not node.has_led:
             self._times[address] = now
         unconfirmed_s = now - self._times.setdefault(address, now)
-        has_returned = (
-            reading.presence in (Presence.ANSWERS, Presence.REFUSES)
-            and self._previous is not None
-            and any(
-                one.address == address and one.unconfirmed_s >= node.election_s and one.is_silent
-                for one in self._previous.peers
-            )
+        is_silent = reading.presence.is_silent
+        if is_silent:
+            self._silent_at[address] = now
+        earlier = self._previous.peers if self._previous is not None else ()
+        has_returned = not is_silent and any(
+            one.address == address
+            and one.presence.is_silent
+            and one.unconfirmed_s >= node.election_s
+            for one in earlier
         )
+        reached_s = now - self._silent_at.get(address, -math.inf)
         status = reading.status if now - reading.asked_at < FRESH_S else None
-        return Peer(address, reading.presence, status, unconfirmed_s, has_returned)
+        return Peer(address, reading.presence, status, unconfirmed_s, reached_s, has_returned)
 
     def _measure_stall(self, log: Log | None, now: float) -> float:
         if log is None:

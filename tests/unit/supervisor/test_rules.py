@@ -34,7 +34,7 @@ from onebaton.supervisor.model import (
     Role,
     Status,
 )
-from onebaton.supervisor.raft_rules import ROUND_S, TERM_GAP, choose_filter, is_unsettled
+from onebaton.supervisor.raft_rules import OUTBID_S, ROUND_S, TERM_GAP, choose_filter, is_unsettled
 from onebaton.supervisor.rules import decide
 
 STOPPED = Presence.REFUSES
@@ -67,6 +67,11 @@ def test_a_leader_that_is_cut_off_gives_up_its_services_and_is_killed_only_when_
 @pytest.mark.parametrize("presence", [Presence.ANSWERS, Presence.HANGS, STOPPED])
 def test_a_leader_waits_for_followers_that_are_slow_or_stopped(presence: Presence):
     assert kinds(LEADER, peers=(lost(SECOND, presence), lost(THIRD, presence))) == []
+
+
+def test_a_leader_ends_its_term_for_a_server_that_does_not_correct_its_own():
+    kill = only(LEADER, peers=(peer(SECOND), peer(THIRD, Role.CANDIDATE, TERM + 9)))
+    assert (type(kill), kill.after_s) == (actions.Kill, OUTBID_S)
 
 
 def test_a_database_gets_time_to_restart_and_more_to_answer():
