@@ -38,6 +38,11 @@ class ModelFirewall(Firewall):
     def __init__(self, clock: Clock) -> None:
         self.clock, self.filter, self.backed_at = clock, Filter(), -math.inf
         self.notes: dict[str, float] = {}
+        self.closed_at = -math.inf
+
+    @property
+    def is_closed(self) -> bool:
+        return self.clock.now - self.closed_at < 1.0
 
     def lets_connect(self, peer: Node) -> bool:
         return peer.address not in self.filter.refused
@@ -51,14 +56,14 @@ class ModelFirewall(Firewall):
             self.notes[CHALLENGED] = now
             return Verdict.RESET
         if isinstance(call, Vote):
-            if chosen.is_closed:
+            if self.is_closed:
                 return Verdict.RESET
             is_following = (
                 now - max(self.notes.get(HEARD, -math.inf), self.backed_at) < 2 * BROADCAST_S
             )
             return Verdict.DROP if is_following else Verdict.PASS
         is_doubtful = peer.address in chosen.distrusted and call.term != chosen.trusted_term
-        if (call.record is None and is_doubtful) or chosen.is_closed:
+        if (call.record is None and is_doubtful) or self.is_closed:
             self.notes[REJECTED] = now
             return Verdict.RESET
         return Verdict.PASS
@@ -66,7 +71,7 @@ class ModelFirewall(Firewall):
     def lets_answer_out(self, answer: Answer) -> bool:
         if answer.is_success and self.filter.peers:
             self.notes[HEARD] = self.clock.now
-        return not (answer.is_success and self.filter.is_closed)
+        return not (answer.is_success and self.is_closed)
 
     def lets_answer_in(self, peer: Node, answer: Answer) -> bool:
         if answer.is_success:
@@ -206,6 +211,8 @@ class ModelSupervisor:
                 node.reset_connections(next(one for one in node.peers if one.address == address))
             case actions.SetFilter(wanted):
                 self.firewall.filter = wanted
+            case actions.Close():
+                self.firewall.closed_at = self.clock.now
             case actions.EndProtection():
                 self.firewall.has_led = False
             case actions.Report(problem):

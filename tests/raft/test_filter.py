@@ -134,7 +134,7 @@ def test_nothing_of_another_term_reaches_a_leader(wall: firewall.Firewall, port:
     for call in (vote(port), replicate(port, TERM + 1), replicate(port, TERM + 1, "DO 0")):
         assert exchange(PEER, OWN, port, call) == "call rejected"
     wall.end_protection()
-    time.sleep(1)
+    time.sleep(1.1)
     assert exchange(PEER, OWN, port, vote(port)) == "answered"
 
 
@@ -185,10 +185,13 @@ def test_only_heartbeats_of_a_distrusted_server_are_rejected(wall: firewall.Fire
 
 @each_port
 def test_a_blocked_server_neither_takes_nor_confirms_a_call(wall: firewall.Firewall, port: int):
-    wall.load(Filter(PEERS, TERM, is_closed=True))
     for call in (vote(port), replicate(port, TERM, "DO 0")):
+        wall.close_briefly()
         assert exchange(PEER, OWN, port, call) == "call rejected"
+    wall.close_briefly()
     assert exchange(PEER, OWN, port, b"an earlier call", success(port)) == "answer rejected"
+    time.sleep(1.1)
+    assert exchange(PEER, OWN, port, replicate(port, TERM), success(port)) == "answered"
 
 
 @each_port

@@ -24,9 +24,10 @@ def test_random_faults_lose_no_write_and_cause_no_harm(first: int):
         assert outcome.violations == [] or outcome.is_beyond_help, str(schedule)
 
 
-@pytest.mark.parametrize("seed", [629, 15481, 52197, 52769])
-def test_schedules_that_once_lost_writes(seed: int):
+@pytest.mark.parametrize("seed", [629, 4865, 15481, 52197, 52769, 57411])
+def test_schedules_that_once_failed(seed: int):
     schedule = Schedule.of(seed)
+    assert judge(schedule, ModelSupervisor).violations == []
     assert [play(schedule, ModelSupervisor, timing).violations for timing in range(5)] == [[]] * 5
 
 

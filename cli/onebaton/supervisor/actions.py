@@ -113,6 +113,14 @@ class SetFilter(Action):
 
 
 @dataclass(frozen=True, slots=True)
+class Close(Action):
+    """It ends by itself, so a supervisor that stands still keeps no server out of its zone."""
+
+    what = "rejecting Raft's calls, and the successes of earlier ones, for a second"
+    is_instant = is_quiet = True
+
+
+@dataclass(frozen=True, slots=True)
 class EndProtection(Action):
     what = "letting other leaders and candidates call this server"
     is_instant = is_quiet = True

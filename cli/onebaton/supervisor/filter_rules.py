@@ -15,6 +15,8 @@ from onebaton.supervisor.zone_observer import CHALLENGED, HEARD, REJECTED
 TABLE = "inet onebaton_supervisor"
 #: The image's units read the first list too. The second has an entry for each server.
 LED, CONFIRMED = "led", "confirmed"
+#: The supervisor renews this entry for as long as its server is blocked.
+CLOSED = "closed"
 #: A granted vote protects a new leader until it has sent its first heartbeat.
 _BACKED = "backed"
 #: A packet with the first mark is answered by a reset. With the second, it becomes one.
@@ -82,7 +84,7 @@ def format_iptables(chosen: Filter, settings: Settings, present: str) -> str:
             (_FROM, "dport", _judge_calls(protocol, chosen, following_s)),
             (_FROM, "sport", _judge_answers(protocol)),
             (_TO, "dport", [f"{_IS_ALIVE} {_has(protocol.replicate)} {_note(LED)}"]),
-            (_TO, "sport", _judge_own_answers(protocol, chosen)),
+            (_TO, "sport", _judge_own_answers(protocol)),
         ):
             lines += [f"-A {chain} -p tcp --{side} {port} {rule}" for rule in rules]
     # The first packet ends this side's connection. When it is repeated, the other side is told.
@@ -95,23 +97,21 @@ def format_iptables(chosen: Filter, settings: Settings, present: str) -> str:
 def _judge_calls(protocol: wire.Protocol, chosen: Filter, following_s: int) -> Iterator[str]:
     for call in (protocol.vote, protocol.replicate):
         yield f"{_is_noted(LED)} {_has(call)} {_reset(CHALLENGED)}"
-    if chosen.is_closed:
-        yield f"{_has(protocol.vote)} -j MARK --set-mark {_REJECT_MARK}"
-        yield f"{_has(protocol.replicate)} {_reset(REJECTED)}"
-    else:
-        # The candidate sends it again, so the successor of a planned step loses no round.
-        vote = f"-m mark ! --mark {_REJECT_MARK} {_has(protocol.vote)}"
-        for note in (HEARD, _BACKED):
-            yield f"{_is_noted(note)} --seconds {following_s} {vote} -j DROP"
+    yield f"{_is_noted(CLOSED, 1)} {_has(protocol.vote)} -j MARK --set-mark {_REJECT_MARK}"
+    yield f"{_is_noted(CLOSED, 1)} {_has(protocol.replicate)} {_reset(REJECTED)}"
+    # The candidate sends it again, so the successor of a planned step loses no round.
+    vote = f"-m mark ! --mark {_REJECT_MARK} {_has(protocol.vote)}"
+    for note in (HEARD, _BACKED):
+        yield f"{_is_noted(note, following_s)} {vote} -j DROP"
     for heartbeat in protocol.heartbeats:
         # An address that no server has keeps the rule, and so its list, in the kernel.
         senders = ",".join(sorted(chosen.distrusted)) or "127.0.0.1"
         yield f"-s {senders} {_matches(heartbeat)} {_reset(REJECTED)}"
 
 
-def _judge_own_answers(protocol: wire.Protocol, chosen: Filter) -> Iterator[str]:
-    voiding = f" -j MARK --set-mark {_RESET_MARK}" if chosen.is_closed else ""
-    yield f"{_has(protocol.success)} {_note(HEARD)}{voiding}"
+def _judge_own_answers(protocol: wire.Protocol) -> Iterator[str]:
+    yield f"{_has(protocol.success)} {_note(HEARD)}"
+    yield f"{_is_noted(CLOSED, 1)} {_has(protocol.success)} -j MARK --set-mark {_RESET_MARK}"
 
 
 def _judge_answers(protocol: wire.Protocol) -> Iterator[str]:
@@ -135,8 +135,9 @@ def _note(name: str) -> str:
     return f"-m recent --name onebaton-{name} --mask 0.0.0.0 --set"
 
 
-def _is_noted(name: str) -> str:
-    return f"-m recent --name onebaton-{name} --mask 0.0.0.0 --rcheck"
+def _is_noted(name: str, within_s: int = 0) -> str:
+    age = f" --seconds {within_s}" if within_s else ""
+    return f"-m recent --name onebaton-{name} --mask 0.0.0.0 --rcheck{age}"
 
 
 def _reset(note: str) -> str:

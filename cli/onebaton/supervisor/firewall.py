@@ -6,7 +6,13 @@ from dataclasses import asdict
 from pathlib import Path
 
 from onebaton.supervisor import programs
-from onebaton.supervisor.filter_rules import CONFIRMED, LED, format_iptables, format_nftables
+from onebaton.supervisor.filter_rules import (
+    CLOSED,
+    CONFIRMED,
+    LED,
+    format_iptables,
+    format_nftables,
+)
 from onebaton.supervisor.model import Filter
 from onebaton.supervisor.settings import STORED_FILTER, Settings
 from onebaton.supervisor.zone_observer import CHALLENGED, HEARD, REJECTED
@@ -39,6 +45,9 @@ class Firewall:
         return notes | {
             name: entries for name in (HEARD, CHALLENGED, REJECTED) if (entries := _read_list(name))
         }
+
+    def close_briefly(self) -> None:
+        _list(CLOSED).write_text("+0.0.0.0\n")
 
     def end_protection(self) -> None:
         _list(LED).write_text("/\n")

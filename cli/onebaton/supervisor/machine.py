@@ -53,6 +53,8 @@ class Machine:
                 self.firewall.load()
             case actions.SetFilter(wanted):
                 self.firewall.load(wanted)
+            case actions.Close():
+                self.firewall.close_briefly()
             case actions.EndProtection():
                 self.firewall.end_protection()
             case actions.Report(problem):

@@ -91,7 +91,6 @@ class Filter:
     :param term: while this server leads, it gets only those refusals that name this term.
     :param distrusted: their heartbeats are rejected, except those of ``trusted_term``.
     :param refused: this node's ``oned`` cannot call them.
-    :param is_closed: no call of Raft reaches it, and no success of an earlier one leaves it.
     """
 
     peers: frozenset[str] = frozenset()
@@ -99,7 +98,6 @@ class Filter:
     distrusted: frozenset[str] = frozenset()
     trusted_term: int = 0
     refused: frozenset[str] = frozenset()
-    is_closed: bool = False
 
 
 class Mode(Enum):

@@ -18,7 +18,6 @@ A quorum is judged by the answers to Raft's own calls. No server is killed for a
 """
 
 from collections.abc import Iterator
-from dataclasses import replace
 
 from onebaton.supervisor import actions
 from onebaton.supervisor.actions import Action
@@ -76,12 +75,8 @@ def is_unsettled(seen: Observation) -> bool:
 
 def choose_filter(seen: Observation, present: Filter) -> Filter:
     log, peers = seen.log, frozenset(peer.address for peer in seen.peers)
-    # Calls that wait together are answered in no order: it could accept a record, and vote for a
-    # candidate that lacks it. Each of them would also keep one of oned's few connections.
-    is_unheard = seen.unheard_s >= ELECTION_NEAR * seen.node.election_s
-    is_closed = seen.is_blocked and is_unheard and not seen.leads
     if log is None:
-        return replace(present, is_closed=is_closed)
+        return present
     # A server that has not voted for itself can lead in the next term at the earliest.
     has_stood = log.voted_for == seen.node.server_id or seen.role is Role.LEADER
     term = seen.term if has_stood else seen.term + 1
@@ -89,7 +84,7 @@ def choose_filter(seen: Observation, present: Filter) -> Filter:
         return Filter(peers, term)
     distrusted = frozenset(peer.address for peer in seen.peers if _may_lack_tail(seen, log, peer))
     trusted_term = log.last_term if distrusted else 0
-    return Filter(peers, term, distrusted, trusted_term, _list_refused(seen, log), is_closed)
+    return Filter(peers, term, distrusted, trusted_term, _list_refused(seen, log))
 
 
 def _may_lack_tail(seen: Observation, log: Log, peer: Peer) -> bool:
@@ -143,7 +138,9 @@ def _tend_leader(seen: Observation) -> Iterator[Action]:
     is_outbid = log is not None and any(status.term > seen.term for status in seen.statuses)
     is_challenged = is_outbid or seen.unchallenged_s < no_quorum_s - seen.quiet_s
     if is_challenged and no_quorum_s >= QUORUM_LOST * election_s:
-        yield actions.Kill(reason="it has lost its quorum, and the others no longer follow it")
+        # The filter also notes the late answers of a follower that is about to confirm again.
+        reason = "it has lost its quorum, and the others no longer follow it"
+        yield actions.Kill(reason=reason, after_s=0.0 if is_outbid else 2 * FRESH_S)
     elif is_outbid:
         # Only an election lets a server without a working supervisor follow again.
         yield actions.Kill(reason="a server has stayed in a later term", after_s=OUTBID_S)
@@ -168,6 +165,9 @@ def _tend_follower(seen: Observation) -> Iterator[Action]:
     if (leader := seen.find_leader()) is not None and leader.term < seen.term:
         yield actions.Kill(reason="it has outbid a leader that has a quorum", after_s=FRESH_S)
     elif seen.is_blocked and is_election_near:
+        # Calls that wait together are answered in no order: it could accept a record, and vote for
+        # a candidate that lacks it. Each of them would also keep one of oned's few connections.
+        yield actions.Close(reason="it waits for its database")
         yield actions.Postpone(seen.term, -1, reason="it waits for its database")
     elif seen.is_rejecting and seen.unheard_s >= seen.quiet_s:
         leaders = (one.server_id for one in seen.statuses if one.role is Role.LEADER)
