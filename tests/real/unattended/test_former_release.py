@@ -1,17 +1,28 @@
-"""A zone of an earlier onebaton gets today's supervisor by a bake and a roll."""
+"""A zone of an earlier onebaton gets today's supervisor by a bake and a roll.
+
+The pauses of the planned leader changes before and after it are printed.
+"""
 
 import os
 
 import pytest
 from tests.bench.bench_release import export
 from tests.e2e.renames import Renames
-from tests.e2e.unattended import require_survival
+from tests.e2e.unattended import list_differences, require_survival, wait_for_none
 from tests.faults.outages import cut_off
 from tests.real.packages import LATEST
-from tests.real.unattended.site import unattended_zone
+from tests.real.unattended.site import UnattendedLab, find_longest_pause, unattended_zone
 
 #: The last release without a supervisor.
 FORMER = "3c7e001e"
+SWITCHOVERS = 3
+
+
+def run_under_writes(lab: UnattendedLab, renames: Renames, command: str) -> None:
+    with renames.writing():
+        lab.onebaton(command, timeout_s=1200)
+    print(f"{command}: a pause of {find_longest_pause(renames.times):.2f} s")  # noqa: T201 - the figure
+    wait_for_none(lambda: list_differences(lab, lab.running(), renames))
 
 
 @pytest.mark.usefixtures("packages")
@@ -21,12 +32,15 @@ def test_a_bake_and_a_roll_bring_the_supervisor(
 ):
     monkeypatch.setenv("PYTHONPATH", str(export(release) / "cli"), prepend=os.pathsep)
     with unattended_zone(LATEST, "test_former_release") as lab:
+        renames = Renames(lab, rows=3000)
+        for _ in range(SWITCHOVERS):
+            run_under_writes(lab, renames, "switchover")
         monkeypatch.undo()
         assert [row["supervisor"] for row in lab.status()["members"]] == [state] * 3
-        renames = Renames(lab, rows=3000)
         lab.onebaton("bake", timeout_s=1200)
         lab.onebaton("rollout", "--until", "provisioned", timeout_s=1200)
-        with renames.writing():
-            lab.onebaton("rollout", timeout_s=1200)
+        run_under_writes(lab, renames, "rollout")
         assert [row["supervisor"] for row in lab.status()["members"]] == ["running"] * 3
+        for _ in range(SWITCHOVERS):
+            run_under_writes(lab, renames, "switchover")
         require_survival(lab, renames, lambda: cut_off(lab, lab.leader(), 20))
