@@ -1,8 +1,8 @@
 """The rules of the packet filter that holds the invariants of ``raft_rules.py``.
 
 Only iptables can search a packet for bytes, so its table ``mangle`` judges the packets of the other
-servers. Only nftables can change one, so that the call ends on both sides: a call by
-gRPC would otherwise never end. The kernel notes what it has seen in lists of ``xt_recent``.
+servers. Only nftables can change a packet, so that a rejected call ends on both sides: one by gRPC
+would otherwise never end. The kernel notes what it has seen in lists of ``xt_recent``.
 """
 
 from collections.abc import Iterator

@@ -48,6 +48,12 @@ def on_all(rounds: Rounds, act: Callable[[str], object]) -> None:
 
 
 @repeated
+def test_a_lost_leader(rounds: Rounds):
+    rounds.survive_as_modelled([Fault(Kind.KILLED_ONED, 0, 0, (0,))])
+    rounds.survive_as_modelled([Fault(Kind.LINKS, 0, 7, links=link_groups((0,), FOLLOWERS))])
+
+
+@repeated
 def test_one_failed_link(rounds: Rounds):
     assert rounds.survive_as_modelled([Fault(Kind.LINKS, 0, 45, links=link_groups((0,), (1,)))])
 

@@ -37,9 +37,11 @@ def test_a_bake_and_a_roll_bring_the_supervisor(
             run_under_writes(lab, renames, "switchover")
         monkeypatch.undo()
         assert [row["supervisor"] for row in lab.status()["members"]] == [state] * 3
-        lab.onebaton("bake", timeout_s=1200)
+        # An image of an earlier run would be older than the zone's, and so not be rolled out.
+        lab.onebaton("bake", "--force", timeout_s=1200)
         lab.onebaton("rollout", "--until", "provisioned", timeout_s=1200)
         run_under_writes(lab, renames, "rollout")
+        assert lab.running() == lab.addresses("b")
         assert [row["supervisor"] for row in lab.status()["members"]] == ["running"] * 3
         for _ in range(SWITCHOVERS):
             run_under_writes(lab, renames, "switchover")
