@@ -39,6 +39,7 @@ class ModelFirewall(Firewall):
         self.clock, self.filter, self.backed_at = clock, Filter(), -math.inf
         self.notes: dict[str, float] = {}
         self.closed_at = -math.inf
+        self._asked: dict[Node, list[float]] = {}
 
     @property
     def is_closed(self) -> bool:
@@ -61,12 +62,17 @@ class ModelFirewall(Firewall):
             is_following = (
                 now - max(self.notes.get(HEARD, -math.inf), self.backed_at) < 2 * BROADCAST_S
             )
-            return Verdict.DROP if is_following else Verdict.PASS
+            return self._ignore(peer) if is_following else Verdict.PASS
         is_doubtful = peer.address in chosen.distrusted and call.term != chosen.trusted_term
         if (call.record is None and is_doubtful) or self.is_closed:
             self.notes[REJECTED] = now
             return Verdict.RESET
         return Verdict.PASS
+
+    def _ignore(self, candidate: Node) -> Verdict:
+        now = self.clock.now
+        self._asked[candidate] = times = [*self._asked.get(candidate, [])[-2:], now]
+        return Verdict.RESET if len(times) == 3 and now - times[0] < 2 else Verdict.DROP
 
     def lets_answer_out(self, answer: Answer) -> bool:
         if answer.is_success and self.filter.peers:

@@ -91,14 +91,22 @@ def wall(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[firewall.F
             assert library.setns(original.fileno(), CLONE_NEWNET) == 0
 
 
-def exchange(caller: str, callee: str, port: int, call: bytes, answer: bytes = b".") -> str:
+def exchange(
+    caller: str,
+    callee: str,
+    port: int,
+    call: bytes,
+    answer: bytes = b".",
+    *,
+    patience_s: float = 0.1,
+) -> str:
     """What becomes of a call: answered, dropped, or rejected on its way there or back."""
     with (
         socket.create_server(("", port)) as server,
         socket.create_connection((callee, port), 0.1, (caller, 0)) as near,
         server.accept()[0] as far,
     ):
-        far.settimeout(0.1)
+        far.settimeout(patience_s)
         for sender, receiver, content, name in (
             (near, far, call, "call"),
             (far, near, answer, "answer"),
@@ -164,6 +172,13 @@ def test_a_follower_that_hears_its_leader_ignores_candidates(port: int):
     assert exchange(PEER, OWN, port, replicate(port, TERM), success(port)) == "answered"
     assert exchange(PEER, OWN, port, vote(port)) == "call dropped"
     assert exchange(CLIENT, OWN, port, vote(port)) == "answered"
+
+
+@each_port
+@pytest.mark.usefixtures("wall")
+def test_an_ignored_candidate_does_not_wait_for_long(port: int):
+    assert exchange(PEER, OWN, port, replicate(port, TERM), success(port)) == "answered"
+    assert exchange(PEER, OWN, port, vote(port), patience_s=0.95) == "call rejected"
 
 
 @each_port

@@ -24,7 +24,7 @@ def test_random_faults_lose_no_write_and_cause_no_harm(first: int):
         assert outcome.violations == [] or outcome.is_beyond_help, str(schedule)
 
 
-@pytest.mark.parametrize("seed", [629, 4865, 15481, 52197, 52769, 57411])
+@pytest.mark.parametrize("seed", [629, 4865, 15481, 16861, 52197, 52769, 57411])
 def test_schedules_that_once_failed(seed: int):
     schedule = Schedule.of(seed)
     assert judge(schedule, ModelSupervisor).violations == []

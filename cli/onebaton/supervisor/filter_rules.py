@@ -19,6 +19,8 @@ LED, CONFIRMED = "led", "confirmed"
 CLOSED = "closed"
 #: A granted vote protects a new leader until it has sent its first heartbeat.
 _BACKED = "backed"
+#: The ignored requests of each candidate.
+_ASKED = "asked"
 #: A packet with the first mark is answered by a reset. With the second, it becomes one.
 _REJECT_MARK, _RESET_MARK = 0x6F6E6561, 0x6F6E6562
 #: Newer kernels skip ``tcp flags set``, which writes the header's length too. The urgent pointer
@@ -99,9 +101,13 @@ def _judge_calls(protocol: wire.Protocol, chosen: Filter, following_s: int) -> I
         yield f"{_is_noted(LED)} {_has(call)} {_reset(CHALLENGED)}"
     yield f"{_is_noted(CLOSED, 1)} {_has(protocol.vote)} -j MARK --set-mark {_REJECT_MARK}"
     yield f"{_is_noted(CLOSED, 1)} {_has(protocol.replicate)} {_reset(REJECTED)}"
-    # The candidate sends it again, so the successor of a planned step loses no round.
+    # A request is dropped twice: the successor of a planned step is a moment early, and TCP repeats
+    # it. Then it is rejected, because a candidate's election timer stands still during its call.
     vote = f"-m mark ! --mark {_REJECT_MARK} {_has(protocol.vote)}"
+    asked = f"-m recent --name onebaton-{_ASKED}"
+    is_third = f"{asked} --set {asked} --rcheck --seconds 2 --hitcount 3"
     for note in (HEARD, _BACKED):
+        yield f"{_is_noted(note, following_s)} {vote} {is_third} -j MARK --set-mark {_REJECT_MARK}"
         yield f"{_is_noted(note, following_s)} {vote} -j DROP"
     for heartbeat in protocol.heartbeats:
         # An address that no server has keeps the rule, and so its list, in the kernel.

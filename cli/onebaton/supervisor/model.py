@@ -52,7 +52,7 @@ class Peer:
 
     :param status: ``None`` without a fresh answer. A settled supervisor does not ask.
     :param unconfirmed_s: since it last accepted a heartbeat or a record of this node's ``oned``.
-    :param reached_s: since it was last silent.
+    :param reached_s: since it or this node's ``oned`` was last silent.
     :param has_returned: it has been silent and unconfirmed for long, and has just answered.
     """
 

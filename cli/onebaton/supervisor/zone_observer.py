@@ -72,6 +72,9 @@ class ZoneObserver:
             del times[name]
         if node.process is not Process.RUNNING or not is_listening:
             times[HEARD] = self._down_at = now
+        if own.presence.is_silent:
+            # Calls of any server may be waiting in its sockets.
+            self._silent_at |= dict.fromkeys(readings.peers, now)
         self._previous = seen = Observation(
             node,
             status=self._choose_own_status(own, log, now),

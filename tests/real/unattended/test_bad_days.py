@@ -137,6 +137,7 @@ def test_a_write_under_which_mariadb_dies_is_reported(rounds: Rounds):
         threads.submit(outages.cause, lab, servers, faults)
         time.sleep(1.5)
         lab.call(lab.vip, "one.secgroup.rename", group, "after")
+    wait_for_none(lambda: list_unsound(lab, servers))
     rounds.survive("after MariaDB's death", lambda: None)
     assert "<NAME>before<" in lab.call(lab.vip, "one.secgroup.info", group)
     done = [row["text"] for row in lab.status()["supervisor_actions"]]
