@@ -19,7 +19,9 @@ def follow_role(seen: Observation) -> Iterator[Action]:
         return  # a planned step is stopping it
     elif seen.role in (Role.FOLLOWER, Role.CANDIDATE) and not seen.leads:
         yield from _give_up(seen, "this server does not lead", HOOK_S)
-    elif seen.leads and node.filter is not None and _may_be_replaced(seen):
+    elif node.filter is None:
+        return  # only the filter shows whether a leader has a quorum
+    elif seen.leads and _may_be_replaced(seen):
         yield from _give_up(seen, "the others can elect a leader without it", HOOK_S / 4)
     elif seen.role is Role.LEADER and seen.no_quorum_s < seen.quiet_s:
         yield from _serve(seen)

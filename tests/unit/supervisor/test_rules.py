@@ -217,6 +217,15 @@ def test_without_its_filter_it_stands_back():
     assert kinds(unguarded, unchallenged_s=0.0) == [actions.LoadFilter, actions.Report]
 
 
+@pytest.mark.parametrize(
+    "lacking",
+    [{"has_any_address": False, "has_all_addresses": False}, {"missing_services": SERVICES}],
+)
+def test_without_its_filter_it_takes_no_server_for_a_leader_with_a_quorum(lacking: dict):
+    unguarded = vary(LEADER, filter=None, filter_error="no xt_string", has_led=False)
+    assert kinds(unguarded, **lacking) == [actions.LoadFilter, actions.Report]
+
+
 def test_the_report_ends_with_the_problem():
     assert only(FOLLOWER, problem="anything").problem == ""
 
