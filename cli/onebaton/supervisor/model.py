@@ -202,6 +202,15 @@ class Observation:
         return self.status.role if self.status is not None else None
 
     @property
+    def is_member(self) -> bool:
+        """Whether this server takes part in Raft, and no planned step controls it."""
+        return (
+            self.node.mode is Mode.MEMBER
+            and self.node.server_id >= 0
+            and self.role is not Role.SOLO
+        )
+
+    @property
     def leads(self) -> bool:
         return self.node.process is Process.RUNNING and (
             self.node.has_led or self.role is Role.LEADER

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from onebaton.supervisor import actions
 from onebaton.supervisor.actions import Action
-from onebaton.supervisor.model import Mode, Observation, Presence, Role
+from onebaton.supervisor.model import Observation, Presence, Role
 
 #: A problem is reported once it has lasted this long.
 LASTING_S = 10.0
@@ -26,8 +26,7 @@ def _find_problem(seen: Observation) -> str:
             "modules nf_tables, nft_compat, ts_kmp, xt_mark, xt_owner, xt_recent, xt_socket and "
             "xt_string"
         )
-    is_member = seen.node.mode is Mode.MEMBER and seen.node.server_id >= 0
-    if is_member and seen.log is None and seen.database is Presence.ANSWERS:
+    if seen.is_member and seen.log is None and seen.database is Presence.ANSWERS:
         return "root cannot read the tables of Raft in MariaDB"
     if seen.has_foreign_peers:
         return "the zone's servers need endpoints with http:// and an IPv4 address"

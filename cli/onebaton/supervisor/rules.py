@@ -19,9 +19,8 @@ ALARM_MIB = 1024
 
 def decide(seen: Observation) -> list[Action]:
     """The actions, in their order."""
-    node = seen.node
-    is_member = node.mode is Mode.MEMBER and node.server_id >= 0 and seen.role is not Role.SOLO
-    decided = [*_set_filter(seen, is_member=is_member)]
+    node, is_member = seen.node, seen.is_member
+    decided = [*_set_filter(seen)]
     if is_member and node.process is Process.RUNNING and node.filter is not None:
         decided += raft_rules.tend_server(seen)
     if is_member:
@@ -43,12 +42,12 @@ def decide(seen: Observation) -> list[Action]:
     return [*decided, *report_problem(seen)]
 
 
-def _set_filter(seen: Observation, *, is_member: bool) -> Iterator[Action]:
+def _set_filter(seen: Observation) -> Iterator[Action]:
     node = seen.node
     if node.filter is None:
         yield actions.LoadFilter(reason="it is missing")
         return
-    if is_member:
+    if seen.is_member:
         wanted = raft_rules.choose_filter(seen, node.filter)
     elif node.mode is Mode.RETIRED and seen.leads:
         wanted = node.filter  # a planned step is about to kill it
