@@ -121,7 +121,7 @@ class Oned(Program):
         return index if is_stored else None
 
     def _apply(self, commit: int) -> Thread:
-        """Whatever the log has up to that index, whoever wrote it."""
+        """Apply the records up to that index, without asking which leader wrote them."""
         yield from self.log_mutex.take()
         log = self.database.log
         while self.applied < min(commit, len(log) - 1) and (yield from self.sql(is_write=True)):

@@ -8,6 +8,7 @@ from tests.raft.oned import BROADCAST_S, ELECTION_S, Answer, Oned, Replicate, Vo
 from tests.raft.zone import Node
 
 from onebaton.supervisor import actions, model
+from onebaton.supervisor.api import CONNECT_S, PING_S, STATUS_S
 from onebaton.supervisor.model import NO_TERM, Filter, Log, Mode, Presence, Process, Status
 from onebaton.supervisor.raft_rules import is_unsettled
 from onebaton.supervisor.rules import decide
@@ -23,7 +24,6 @@ from onebaton.supervisor.zone_observer import (
 
 #: A round takes this long here. That is longer than on a node, and stands for its watchers' delays.
 ROUND_S = (0.3, 0.7)
-CONNECT_S, PING_S, STATUS_S = 0.9, 2.0, 600.0
 _PRESENCES = {
     True: Presence.ANSWERS,
     Failure.REFUSED: Presence.REFUSES,
@@ -157,7 +157,12 @@ class ModelSupervisor:
     def _read_status(self, target: Node) -> Thread:
         now, old = self.clock.now, self.readings[target]
         self.readings[target] = ServerReading(*old[:4], now)
-        answer = yield from self._call(target, self.node.logged_in(Oned.answer_status), STATUS_S)
+        for deadline_s in STATUS_S:
+            answer = yield from self._call(
+                target, self.node.logged_in(Oned.answer_status), deadline_s
+            )
+            if answer is not Failure.UNANSWERED:
+                break
         status = answer if isinstance(answer, Status) else None
         self.readings[target] = ServerReading(
             self.readings[target].presence, status, answer is Failure.DENIED, now
