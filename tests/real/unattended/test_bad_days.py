@@ -37,9 +37,9 @@ def rounds() -> Iterator[Rounds]:
         made.finish()
 
 
-@pytest.fixture(params=range(TIMES))
+@pytest.fixture(scope="module", params=range(TIMES))
 def _again() -> None:
-    pass
+    """With this scope, every fault has its first turn before any has its second."""
 
 
 def on_all(rounds: Rounds, act: Callable[[str], object]) -> None:
