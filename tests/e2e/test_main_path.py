@@ -16,7 +16,8 @@ from tests.e2e.renames import Renames
 from tests.e2e.running import run, wait_until
 from tests.e2e.unattended import require_survival
 from tests.faults.faults import partition
-from tests.faults.outages import cut_off
+from tests.faults.outages import cause, cut_off
+from tests.raft.faults import Fault, Kind
 
 pytestmark = pytest.mark.e2e
 
@@ -78,6 +79,15 @@ def test_a_follower_returns_after_its_database(zone: Lab, renames: Renames):
         zone.sh(follower, "systemctl start mariadb onebaton-supervisor")
 
     require_survival(zone, renames, restart_mariadb)
+
+
+def test_a_crash_of_the_leaders_database_loses_no_write(zone: Lab, renames: Renames):
+    """The lock keeps a write waiting in MariaDB. ``oned`` would acknowledge it if it failed."""
+    leader = zone.leader()
+    term = zone.raft(leader)["TERM"]
+    faults = Fault(Kind.LOCKED_DATABASE, 0, 3, (0,)), Fault(Kind.KILLED_DATABASE, 2, 0, (0,))
+    require_survival(zone, renames, lambda: cause(zone, [leader], faults))
+    assert (zone.leader(), zone.raft(leader)["TERM"]) == (leader, term)
 
 
 def test_a_roll_loses_no_write(zone: Lab):

@@ -25,17 +25,14 @@ def main() -> int:
     parser.add_argument("--election-s", type=float, default=ELECTION_S, help="of our zone alone")
     options = parser.parse_args()
     seeds = range(*map(int, options.seeds.split(":"))) if options.seed is None else [options.seed]
-    counts, pauses, beyond_help = Counter[str](), [], 0
+    counts, pauses = Counter[str](), []
     for seed in seeds:
         schedule = replace(Schedule.of(seed), election_s=options.election_s)
         outcome = judge(schedule, ModelSupervisor)
         if options.seed is not None:
             print("\n".join(f"{at:7.2f} {text}" for at, text in outcome.zone.events))
-        if outcome.is_beyond_help:
-            beyond_help += 1
-        else:
-            counts.update({one.partition(":")[0] for one in outcome.violations})
-        if options.seed is not None or (outcome.violations and not outcome.is_beyond_help):
+        counts.update({one.partition(":")[0] for one in outcome.violations})
+        if options.seed is not None or outcome.violations:
             print(schedule, *outcome.violations[:3], sep="\n  ", flush=True)
         pauses += [outcome.pause_s] if 0 < schedule.period_s < 1 else []
     if len(pauses) > 1:
@@ -43,7 +40,6 @@ def main() -> int:
         print(
             f"pauses: median {shares[49]:.1f} s, 90 % {shares[89]:.1f} s, 99 % {shares[98]:.1f} s"
         )
-    print(f"in {beyond_help}, oned has acknowledged a write under which its MariaDB died")
     print(f"{len(seeds)} schedules; violations: {dict(counts) or 'none'}")
     return 1 if counts else 0
 

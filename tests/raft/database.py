@@ -1,5 +1,6 @@
 """A server's MariaDB: what ``oned`` stores, and the ways in which statements wait or fail."""
 
+import random
 from collections import Counter
 from dataclasses import dataclass
 
@@ -19,11 +20,16 @@ class Record:
 class Database:
     """Each write changes a row of its own, so ``rows`` has the writes that were applied.
 
+    :param holds_socket: systemd keeps the socket open during a crash, as in the image. ``oned``
+        then waits, and repeats its statement.
     :ivar faults: how many of "down", "frozen", "locked" and "slow" are in force.
     """
 
-    def __init__(self, term: int, voted_for: int) -> None:
-        self.term, self.voted_for = term, voted_for
+    def __init__(
+        self, term: int, voted_for: int, dice: random.Random, *, holds_socket: bool
+    ) -> None:
+        self._dice = dice
+        self.term, self.voted_for, self.holds_socket = term, voted_for, holds_socket
         self.log = [Record(term, 0, is_applied=True)]
         self.rows: set[int] = set()
         self.faults: Counter[str] = Counter(down=0, frozen=0, locked=0, slow=0)
@@ -47,7 +53,10 @@ class Database:
         faults = self.faults
         if is_write:
             yield SLOW_S if faults["slow"] else WRITE_S
-        while not faults["down"] and (faults["frozen"] or (is_write and faults["locked"])):
+        while faults["down"] or faults["frozen"] or (is_write and faults["locked"]):
+            if faults["down"] and not self.holds_socket:
+                return False
             self._waiting.append(changed := Signal())
             yield changed
-        return not faults["down"]
+            yield self._dice.random() * 0.01  # waiting statements continue in no order
+        return True

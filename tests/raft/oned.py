@@ -17,7 +17,6 @@ if TYPE_CHECKING:
 ELECTION_S, BROADCAST_S, TICK_S, WARM_UP_S, STOP_S = 5.0, 0.5, 0.05, 15.0, 6.0
 #: The vendor's settings. A node with a supervisor has no limit of SQL errors.
 MAX_CONN, ERRORS_LIMIT = 15, 25
-FAILED_DATABASE = "its database has failed"
 
 
 class Vote(NamedTuple):
@@ -333,7 +332,7 @@ class Oned(Program):
         if self.role is not Role.LEADER:
             self.node.note_failed_update(write, "it has stepped down")
         elif (index := (yield from self._insert(Record(self.term, write)))) is None:
-            self.node.note_failed_update(write, FAILED_DATABASE)
+            self.node.note_failed_update(write, "its database has failed")
         elif not (yield from self._await_majority(index)):
             self.node.note_failed_update(write, "it has stepped down")
         return True

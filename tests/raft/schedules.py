@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 
 from tests.raft.clock import Thread
 from tests.raft.faults import Fault, Kind, deal
-from tests.raft.oned import ELECTION_S, FAILED_DATABASE
+from tests.raft.oned import ELECTION_S
 from tests.raft.zone import Node, Supervisor, Zone
 
 #: The zone is whole again so soon after the last fault.
@@ -21,7 +21,9 @@ RECOVERY_S = 180
 SLACK_S = 3.5
 #: A zone without supervisors has to keep its leader in so many timings, or it was only lucky.
 TIMINGS = 200
-WATCHDOG_S, DATABASE_RESTART_S = 20.0, 6.0
+WATCHDOG_S = 20.0
+#: A killed MariaDB is back after so long: a small one, and one that has much to recover.
+DATABASE_RESTART_S = (2.0, 6.0)
 _DATABASE = {
     Kind.LOCKED_DATABASE: "locked",
     Kind.SLOW_DATABASE: "slow",
@@ -40,13 +42,21 @@ class Schedule:
     period_s: float
     faults: list[Fault]
     election_s: float = ELECTION_S
+    database_restart_s: float = DATABASE_RESTART_S[0]
 
     @classmethod
     def of(cls, seed: int) -> "Schedule":
         dice = random.Random(seed)  # noqa: S311 - dice that can be thrown again
         size = dice.choice((3, 3, 3, 5))
         period_s = dice.choice((0, 0.3, 0.3, 1, 4))
-        return cls(seed, size, dice.random() < 0.6, period_s, deal(dice, size))
+        has_grpc, faults = dice.random() < 0.6, deal(dice, size)
+        return cls(
+            seed, size, has_grpc, period_s, faults, ELECTION_S, dice.choice(DATABASE_RESTART_S)
+        )
+
+    def measure(self, fault: Fault) -> float:
+        """The seconds for which a fault lasts."""
+        return self.database_restart_s if fault.kind is Kind.KILLED_DATABASE else fault.seconds
 
     def __str__(self) -> str:
         writes = f"a write every {self.period_s} s" if self.period_s else "no writes"
@@ -59,16 +69,6 @@ class Schedule:
 class Outcome:
     zone: Zone
     violations: list[str] = field(default_factory=list)
-
-    @property
-    def is_beyond_help(self) -> bool:
-        """Whether the only losses are writes under which the leader's MariaDB has died.
-
-        ``oned`` acknowledges those at once, so only a change of OpenNebula can prevent that.
-        """
-        return bool(self.violations) and all(
-            one.endswith(FAILED_DATABASE) for one in self.violations
-        )
 
     @property
     def pause_s(self) -> float:
@@ -109,9 +109,10 @@ def play(
     )
     if schedule.period_s:
         zone.network.step(zone.keep_writing(schedule.period_s))
-    for fault in schedule.faults:
+    faults = [fault._replace(seconds=schedule.measure(fault)) for fault in schedule.faults]
+    for fault in faults:
         zone.clock.after(1 + fault.at_s, _cause, zone, fault)
-    end_s = 1 + max(fault.at_s + _duration(fault) for fault in schedule.faults)
+    end_s = 1 + max(fault.at_s + fault.seconds for fault in faults)
     while zone.clock.now < end_s + 1:
         zone.clock.run(1.0)
         if not (to_the_end or zone.has_kept_leader):
@@ -146,10 +147,6 @@ def _list_losses(zone: Zone) -> list[str]:
     return found
 
 
-def _duration(fault: Fault) -> float:
-    return DATABASE_RESTART_S if fault.kind is Kind.KILLED_DATABASE else fault.seconds
-
-
 def _cause(zone: Zone, fault: Fault) -> None:
     def block(links: list[tuple[int, int]]) -> Thread:
         zone.network.blocked.update(links)
@@ -163,14 +160,12 @@ def _cause(zone: Zone, fault: Fault) -> None:
     )
     zone.network.step(block(links))
     for server in fault.servers:
-        zone.network.step(_afflict(zone.by_role[server], fault.kind, _duration(fault)))
+        zone.network.step(_afflict(zone.by_role[server], fault.kind, fault.seconds))
 
 
 def _afflict(node: Node, kind: Kind, seconds: float) -> Thread:
-    if kind is Kind.KILLED_DATABASE:
-        if node.database.faults["down"]:
-            return
-        node.clock.after(0.05, node.note_database_end)
+    if kind is Kind.KILLED_DATABASE and node.database.faults["down"]:
+        return
     if kind in _DATABASE:
         node.database.change(_DATABASE[kind], 1)
         yield seconds

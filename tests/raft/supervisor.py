@@ -200,7 +200,6 @@ class ModelSupervisor:
             )
         peers = {peer.address: self.readings[peer] for peer in node.peers}
         presence = Presence.ANSWERS if log else Presence.HANGS
-        presence = Presence.REFUSES if database.faults["down"] else presence
         return Readings(log, presence, self.readings[node], peers, self.firewall.notes.copy())
 
     # Hands

@@ -20,8 +20,7 @@ def busy(has_grpc: bool, *faults: Fault) -> Schedule:
 @pytest.mark.parametrize("first", range(0, 400, 50))
 def test_random_faults_lose_no_write_and_cause_no_harm(first: int):
     for schedule in map(Schedule.of, range(first, first + 50)):
-        outcome = judge(schedule, ModelSupervisor)
-        assert outcome.violations == [] or outcome.is_beyond_help, str(schedule)
+        assert judge(schedule, ModelSupervisor).violations == [], str(schedule)
 
 
 @pytest.mark.parametrize("seed", [629, 4865, 15481, 16861, 52197, 52769, 57411])
@@ -40,6 +39,7 @@ def test_schedules_that_once_failed(seed: int):
         Fault(Kind.FILTERED_SUPERVISOR, 0, 60, ALL),
         Fault(Kind.FROZEN_NODE, 0, 15, (1,)),
         Fault(Kind.KILLED_DATABASE, 0.1, 0, (1,)),
+        Fault(Kind.KILLED_DATABASE, 0.1, 0, ALL),
     ],
     ids=str,
 )
@@ -56,6 +56,7 @@ def test_the_leader_is_kept(has_grpc: bool, fault: Fault):
         [Fault(Kind.WRONG_LOGIN, 0, 20, ALL)],
         [PARTITION, Fault(Kind.POWER_CUT, 18, 5, ALL)],
         [PARTITION, Fault(Kind.FROZEN_SUPERVISOR, 0, 25, ALL)],
+        [Fault(Kind.LOCKED_DATABASE, 0, 3, (0,)), Fault(Kind.KILLED_DATABASE, 2, 0, (0,))],
     ],
     ids=lambda faults: str(faults[-1]),
 )
@@ -72,11 +73,6 @@ def test_a_failover_takes_one_election(size: int, kind: Kind):
     for seed in range(10):
         schedule = Schedule(seed, size, True, 0.1, [Fault(kind, 1, 10, (0,))])
         assert play(schedule, ModelSupervisor).pause_s < ELECTION_S + 1.5
-
-
-def test_a_write_under_which_mariadb_dies_is_lost():
-    faults = Fault(Kind.LOCKED_DATABASE, 0, 3, (0,)), Fault(Kind.KILLED_DATABASE, 2, 0, (0,))
-    assert judge(busy(True, *faults), ModelSupervisor).is_beyond_help
 
 
 def test_a_sound_zone_has_no_action_and_no_problem():

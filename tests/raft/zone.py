@@ -33,7 +33,10 @@ class Node:
     def __init__(self, zone: "Zone", number: int, leader: int) -> None:
         self.zone, self.clock, self.id = zone, zone.clock, number
         self.address, self.election_s = f"192.0.2.{number + 1}", zone.election_s
-        self.database, self.firewall = Database(FIRST_TERM, leader), Firewall()
+        self.database = Database(
+            FIRST_TERM, leader, zone.dice, holds_socket=zone.supervisor is not None
+        )
+        self.firewall = Firewall()
         self.peers: list[Node] = []
         self.oned: Oned | None = None
         self.supervisor: Supervisor | None = None
@@ -108,11 +111,6 @@ class Node:
         elif self.oned is not None:
             self.oned.terminate()
             self.system.step(lose_patience(self.oned))
-
-    def note_database_end(self) -> None:
-        """As ``kill-follower`` in the image."""
-        if self.zone.supervisor is not None and not self.firewall.has_led:
-            self.kill_oned()
 
     def switch_off(self) -> None:
         self.power_cuts += 1

@@ -36,8 +36,8 @@ from onebaton.supervisor.model import (
 
 #: After these parts of the election timeout, an election is near, and a leader's quorum is lost.
 ELECTION_NEAR, QUORUM_LOST = 0.5, 0.8
-#: MariaDB gets this long to return after a crash, and to answer while it runs.
-RESTART_S, HUNG_S = 10.0, 30.0
+#: MariaDB gets this long to answer, also after a crash. The statements of ``oned`` wait meanwhile.
+HUNG_S = 30.0
 #: No round of vote requests takes this long.
 ROUND_S = 60.0
 #: A server that has outbid the leader gets this long to correct itself.
@@ -125,8 +125,7 @@ def tend_server(seen: Observation) -> Iterator[Action]:
     if not seen.can_be_outvoted:
         return
     if seen.database in _DOWN:
-        wait_s = RESTART_S if seen.database is Presence.REFUSES else HUNG_S
-        yield actions.Kill(reason="MariaDB does not answer", after_s=wait_s)
+        yield actions.Kill(reason="MariaDB does not answer", after_s=HUNG_S)
     if _is_full(seen, FULL_MIB) and len(seen.statuses) >= seen.majority:
         # One after another: if all disks are full, the later servers are needed, and stay.
         turn = sum(peer.address < seen.node.address for peer in seen.peers)

@@ -20,6 +20,7 @@ from onebaton.zone.api import OneZone
 
 TIMES, RELEASE = int(os.environ.get("TIMES", "5")), os.environ.get("RELEASE", LATEST)
 ALL, FOLLOWERS = (0, 1, 2), (1, 2)
+BAD_FILE = "/etc/mysql/mariadb.conf.d/99-bad.cnf"
 #: The oldest records are purged, up to one that was received twice.
 MARK_AFTER_PURGE = """mariadb opennebula -e "
   SELECT MIN(log_index) + 3 INTO @marked FROM logdb WHERE applied = 1;
@@ -128,17 +129,33 @@ def test_a_full_disk_and_a_stuck_driver(rounds: Rounds):
     rounds.survive("a stuck driver", lambda: outages.kill_oned_before_its_driver(lab, lab.leader()))
 
 
-def test_a_write_under_which_mariadb_dies_is_reported(rounds: Rounds):
-    """Only a change of OpenNebula can prevent this loss."""
+@repeated
+def test_mariadb_dies_under_the_leaders_writes(rounds: Rounds):
+    """The lock keeps a write waiting in MariaDB."""
+    faults = Fault(Kind.LOCKED_DATABASE, 0, 3, (0,)), Fault(Kind.KILLED_DATABASE, 2, 0, (0,))
+    assert rounds.survive_as_modelled(faults)
+
+
+@pytest.mark.parametrize(
+    ("script", "state"),
+    [
+        ("systemctl restart mariadb", "active"),
+        ("systemctl stop mariadb", "inactive"),
+        (f"printf '[mariadbd]\\nbad=1\\n' > {BAD_FILE}; systemctl kill -s KILL mariadb", "failed"),
+    ],
+    ids=["restart", "stop", "failed start"],
+)
+def test_mariadb_is_shut_down_under_the_leaders_writes(rounds: Rounds, script: str, state: str):
+    """Its clients do not start it again."""
     lab, servers = rounds.lab, rounds.list_servers()
-    group = lab.call(lab.vip, "one.secgroup.allocate", 'NAME="before"')
-    faults = Fault(Kind.LOCKED_DATABASE, 0, 4, (0,)), Fault(Kind.KILLED_DATABASE, 3, 0, (0,))
-    with ThreadPoolExecutor() as threads:
-        threads.submit(outages.cause, lab, servers, faults)
-        time.sleep(1.5)
-        lab.call(lab.vip, "one.secgroup.rename", group, "after")
-    wait_for_none(lambda: list_unsound(lab, servers))
-    rounds.survive("after MariaDB's death", lambda: None)
-    assert "<NAME>before<" in lab.call(lab.vip, "one.secgroup.info", group)
-    done = [row["text"] for row in lab.status()["supervisor_actions"]]
-    assert any("may have acknowledged a write" in text for text in done), done
+
+    def shut_down() -> None:
+        with ThreadPoolExecutor() as threads:
+            threads.submit(outages.cause, lab, servers, [Fault(Kind.LOCKED_DATABASE, 0, 3, (0,))])
+            time.sleep(2)
+            lab.sh(servers[0], script)
+        time.sleep(4)
+        assert lab.sh(servers[0], "systemctl is-active mariadb || true").strip() == state
+        lab.sh(servers[0], f"rm -f {BAD_FILE}; systemctl start mariadb")
+
+    rounds.survive(script, shut_down)

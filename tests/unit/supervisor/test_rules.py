@@ -34,7 +34,14 @@ from onebaton.supervisor.model import (
     Role,
     Status,
 )
-from onebaton.supervisor.raft_rules import OUTBID_S, ROUND_S, TERM_GAP, choose_filter, is_unsettled
+from onebaton.supervisor.raft_rules import (
+    HUNG_S,
+    OUTBID_S,
+    ROUND_S,
+    TERM_GAP,
+    choose_filter,
+    is_unsettled,
+)
 from onebaton.supervisor.rules import decide
 
 STOPPED = Presence.REFUSES
@@ -74,10 +81,10 @@ def test_a_leader_ends_its_term_for_a_server_that_does_not_correct_its_own():
     assert (type(kill), kill.after_s) == (actions.Kill, OUTBID_S)
 
 
-def test_a_database_gets_time_to_restart_and_more_to_answer():
-    absent, hanging = (only(LEADER, log=None, database=one) for one in (STOPPED, Presence.HANGS))
-    assert type(absent) is type(hanging) is actions.Kill
-    assert 6 < absent.after_s < hanging.after_s
+@pytest.mark.parametrize("database", [STOPPED, Presence.HANGS])
+def test_a_database_gets_time_to_restart(database: Presence):
+    kill = only(LEADER, log=None, database=database)
+    assert (type(kill), kill.after_s) == (actions.Kill, HUNG_S)
 
 
 def test_a_full_disk_stops_a_server_only_while_the_others_can_do_without_it():
