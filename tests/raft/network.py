@@ -34,7 +34,7 @@ class Verdict(Enum):
 class Firewall:
     """A node's rules for Raft's calls. Without a supervisor, everything passes."""
 
-    has_led = False
+    has_led = is_closed = False
 
     def lets_connect(self, _peer: "Node") -> bool:
         return True

@@ -157,7 +157,10 @@ class ModelSupervisor:
     def _read_status(self, target: Node) -> Thread:
         now, old = self.clock.now, self.readings[target]
         self.readings[target] = ServerReading(*old[:4], now)
+        answer = Failure.REFUSED
         for deadline_s in STATUS_S:
+            if target is not self.node and target.firewall.is_closed:
+                break
             answer = yield from self._call(
                 target, self.node.logged_in(Oned.answer_status), deadline_s
             )

@@ -209,6 +209,14 @@ def test_a_blocked_server_neither_takes_nor_confirms_a_call(wall: firewall.Firew
     assert exchange(PEER, OWN, port, replicate(port, TERM), success(port)) == "answered"
 
 
+def test_a_blocked_server_keeps_no_connection_for_another_supervisor(wall: firewall.Firewall):
+    call = POST + xmlrpc.write_call("one.zone.raftstatus", ["S"])
+    assert exchange(PEER, OWN, XML, call) == "answered"
+    wall.close_briefly()
+    assert exchange(PEER, OWN, XML, call) == "call rejected"
+    assert exchange(CLIENT, OWN, XML, call) == "answered"
+
+
 @each_port
 def test_a_users_text_stays_text(wall: firewall.Firewall, port: int):
     text = "<methodName>one.zone.voterequest< :path/one.zone.ZoneService/Vote <string></string>"

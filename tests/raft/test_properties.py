@@ -23,7 +23,7 @@ def test_random_faults_lose_no_write_and_cause_no_harm(first: int):
         assert judge(schedule, ModelSupervisor).violations == [], str(schedule)
 
 
-@pytest.mark.parametrize("seed", [629, 4865, 15481, 16861, 52197, 52769, 57411])
+@pytest.mark.parametrize("seed", [629, 4865, 15481, 16861, 52045, 52197, 52769, 57411])
 def test_schedules_that_once_failed(seed: int):
     schedule = Schedule.of(seed)
     assert judge(schedule, ModelSupervisor).violations == []
@@ -46,6 +46,13 @@ def test_schedules_that_once_failed(seed: int):
 def test_the_leader_is_kept(has_grpc: bool, fault: Fault):
     outcome = judge(busy(has_grpc, fault), ModelSupervisor)
     assert (outcome.violations, outcome.zone.has_kept_leader) == ([], True)
+
+
+@each_protocol
+def test_a_long_dump_on_all_four_followers_keeps_the_leader(has_grpc: bool):
+    schedule = Schedule(1, 5, has_grpc, 2.0, [Fault(Kind.LOCKED_DATABASE, 0, 120, (1, 2, 3, 4))])
+    outcomes = [play(schedule, ModelSupervisor, timing) for timing in range(5)]
+    assert [(one.violations, one.zone.has_kept_leader) for one in outcomes] == [([], True)] * 5
 
 
 @each_protocol

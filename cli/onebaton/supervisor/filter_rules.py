@@ -89,6 +89,9 @@ def format_iptables(chosen: Filter, settings: Settings, present: str) -> str:
             (_TO, "sport", _judge_own_answers(protocol)),
         ):
             lines += [f"-A {chain} -p tcp --{side} {port} {rule}" for rule in rules]
+    # The other supervisors' calls would wait too, and use up the connections of a blocked oned.
+    status = f"--dport {settings.port} {_is_noted(CLOSED, 1)} {_has(wire.STATUS)}"
+    lines.append(f"-A {_FROM} -p tcp {status} -j MARK --set-mark {_REJECT_MARK}")
     # The first packet ends this side's connection. When it is repeated, the other side is told.
     lines.append(
         f"-A {_FROM} -m mark --mark {_REJECT_MARK} -m socket -j MARK --set-mark {_RESET_MARK}"

@@ -8,6 +8,8 @@ from typing import NamedTuple
 
 #: What a packet has to contain, and what it must not.
 Match = tuple[tuple[bytes, ...], tuple[bytes, ...]]
+#: Supervisors ask for the status by XML-RPC, whichever protocol Raft uses.
+STATUS = b"<methodName>one.zone.raftstatus<"
 
 
 class Protocol(NamedTuple):
