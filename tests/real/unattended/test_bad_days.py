@@ -4,9 +4,10 @@ import os
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
-from tests.e2e.running import wait_until
+from tests.e2e.running import run, wait_until
 from tests.e2e.unattended import list_unsound, wait_for_none
 from tests.faults import outages
 from tests.raft.faults import Fault, Kind, link_groups
@@ -21,6 +22,8 @@ from onebaton.zone.api import OneZone
 TIMES, RELEASE = int(os.environ.get("TIMES", "5")), os.environ.get("RELEASE", LATEST)
 ALL, FOLLOWERS = (0, 1, 2), (1, 2)
 BAD_FILE = "/etc/mysql/mariadb.conf.d/99-bad.cnf"
+REFUSE_RECORDS = "BEFORE INSERT ON logdb FOR EACH ROW SIGNAL SQLSTATE '45000'"
+STRING_MATCH = Path("/usr/lib/x86_64-linux-gnu/xtables/libxt_string.so")
 #: The oldest records are purged, up to one that was received twice.
 MARK_AFTER_PURGE = """mariadb opennebula -e "
   SELECT MIN(log_index) + 3 INTO @marked FROM logdb WHERE applied = 1;
@@ -46,6 +49,65 @@ def _again() -> None:
 def on_all(rounds: Rounds, act: Callable[[str], object]) -> None:
     with ThreadPoolExecutor() as threads:
         list(threads.map(act, rounds.lab.running()))
+
+
+def test_a_write_that_mariadb_refuses_is_reported(rounds: Rounds):
+    """Only a change of OpenNebula can prevent this loss."""
+    lab, leader = rounds.lab, rounds.lab.leader()
+    group = lab.call(lab.vip, "one.secgroup.allocate", 'NAME="before"')
+    lab.sh(leader, f'mariadb opennebula -e "CREATE TRIGGER refuse {REFUSE_RECORDS}"')
+    lab.call(lab.vip, "one.secgroup.rename", group, "after")
+    lab.sh(leader, "mariadb opennebula -e 'DROP TRIGGER refuse'")
+    rounds.survive("after a refused write", lambda: None)
+    assert "<NAME>before<" in lab.call(lab.vip, "one.secgroup.info", group)
+    done = [row["text"] for row in lab.status()["supervisor_actions"]]
+    assert any("may have acknowledged a write" in text for text in done), done
+
+
+def test_doctor_names_a_supervisor_that_cannot_load_its_filter(rounds: Rounds):
+    lab, follower = rounds.lab, rounds.list_servers()[1]
+    problem = "cat /run/onebaton-supervisor/problem || true"
+
+    def lose_filter() -> None:
+        lab.sh(follower, f"mv {STRING_MATCH} /root; systemctl restart onebaton-supervisor")
+        wait_until("its report", lambda: "xt_string" in lab.sh(follower, problem))
+        said = run(lab.command("doctor", "--json")).out
+        assert "cannot load its packet filter" in said, said
+        lab.sh(follower, f"mv /root/{STRING_MATCH.name} {STRING_MATCH}")
+        wait_until("its filter", lambda: not lab.sh(follower, problem).strip())
+
+    assert rounds.survive("a follower without a filter", lose_filter)
+
+
+@pytest.mark.parametrize(
+    ("script", "state"),
+    [
+        ("systemctl restart mariadb", "active"),
+        ("systemctl stop mariadb", "inactive"),
+        (f"printf '[mariadbd]\\nbad=1\\n' > {BAD_FILE}; systemctl kill -s KILL mariadb", "failed"),
+    ],
+    ids=["restart", "stop", "failed start"],
+)
+def test_mariadb_is_shut_down_under_the_leaders_writes(rounds: Rounds, script: str, state: str):
+    """Its clients do not start it again."""
+    lab, servers = rounds.lab, rounds.list_servers()
+
+    def shut_down() -> None:
+        with ThreadPoolExecutor() as threads:
+            threads.submit(outages.cause, lab, servers, [Fault(Kind.LOCKED_DATABASE, 0, 3, (0,))])
+            time.sleep(2)
+            lab.sh(servers[0], script)
+        time.sleep(4)
+        assert lab.sh(servers[0], "systemctl is-active mariadb || true").strip() == state
+        lab.sh(servers[0], f"rm -f {BAD_FILE}; systemctl start mariadb")
+
+    rounds.survive(script, shut_down)
+
+
+def test_a_full_disk_and_a_stuck_driver(rounds: Rounds):
+    lab = rounds.lab
+    rounds.survive("a full disk", lambda: outages.fill_disk(lab, rounds.list_servers()[1], 10))
+    rounds.survive("a stuck driver", lambda: outages.kill_oned_before_its_driver(lab, lab.leader()))
 
 
 @repeated
@@ -123,39 +185,8 @@ def test_all_have_taken_term_minus_one(rounds: Rounds):
     rounds.survive("after term -1", lambda: None)
 
 
-def test_a_full_disk_and_a_stuck_driver(rounds: Rounds):
-    lab = rounds.lab
-    rounds.survive("a full disk", lambda: outages.fill_disk(lab, rounds.list_servers()[1], 10))
-    rounds.survive("a stuck driver", lambda: outages.kill_oned_before_its_driver(lab, lab.leader()))
-
-
 @repeated
 def test_mariadb_dies_under_the_leaders_writes(rounds: Rounds):
     """The lock keeps a write waiting in MariaDB."""
     faults = Fault(Kind.LOCKED_DATABASE, 0, 3, (0,)), Fault(Kind.KILLED_DATABASE, 2, 0, (0,))
     assert rounds.survive_as_modelled(faults)
-
-
-@pytest.mark.parametrize(
-    ("script", "state"),
-    [
-        ("systemctl restart mariadb", "active"),
-        ("systemctl stop mariadb", "inactive"),
-        (f"printf '[mariadbd]\\nbad=1\\n' > {BAD_FILE}; systemctl kill -s KILL mariadb", "failed"),
-    ],
-    ids=["restart", "stop", "failed start"],
-)
-def test_mariadb_is_shut_down_under_the_leaders_writes(rounds: Rounds, script: str, state: str):
-    """Its clients do not start it again."""
-    lab, servers = rounds.lab, rounds.list_servers()
-
-    def shut_down() -> None:
-        with ThreadPoolExecutor() as threads:
-            threads.submit(outages.cause, lab, servers, [Fault(Kind.LOCKED_DATABASE, 0, 3, (0,))])
-            time.sleep(2)
-            lab.sh(servers[0], script)
-        time.sleep(4)
-        assert lab.sh(servers[0], "systemctl is-active mariadb || true").strip() == state
-        lab.sh(servers[0], f"rm -f {BAD_FILE}; systemctl start mariadb")
-
-    rounds.survive(script, shut_down)
