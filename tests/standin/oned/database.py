@@ -7,7 +7,7 @@ import queue
 import signal
 import threading
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from typing import Any
 
 import MySQLdb
@@ -128,14 +128,13 @@ class Database:
         return rows
 
     def _run_twice(self, statements: Sequence[str]) -> tuple[Row, ...]:
-        for attempt in (1, 2):
-            try:
-                with self._connection() as connection:
-                    return _execute(connection, statements)
-            except ConnectionLost:
-                if attempt == 2:
-                    raise
-        raise AssertionError("unreachable")
+        """The second attempt is on a new connection (source: ``MySqlDB::exec_ext``)."""
+        try:
+            with self._connection() as connection:
+                return _execute(connection, statements)
+        except ConnectionLost:
+            with closing(self._connect()) as connection:
+                return _execute(connection, statements)
 
     def read(self, statement: str) -> tuple[Row, ...]:
         """Rows of a query.

@@ -151,6 +151,8 @@ class LogDB:
         )
         try:
             self._database.write(statement)
+        except DuplicateKey:
+            self._journal.error("DBM", "Duplicated log record")
         except DatabaseError as error:
             self._journal.error("ONE", f"SQL command was: {verb} INTO logdb, {error}")
             return False
