@@ -36,7 +36,7 @@ class ModelFirewall(Firewall):
     """What ``firewall.py`` loads into the kernel. It outlasts a supervisor that is killed."""
 
     def __init__(self, clock: Clock) -> None:
-        self.clock, self.filter, self.backed_at = clock, Filter(), -math.inf
+        self.clock, self.filter, self._stands = clock, Filter(), False
         self.notes: dict[str, float] = {}
         self.closed_at = -math.inf
         self._asked: dict[Node, list[float]] = {}
@@ -49,6 +49,7 @@ class ModelFirewall(Firewall):
         return peer.address not in self.filter.refused
 
     def note_call(self, call: Vote | Replicate) -> None:
+        self._stands |= isinstance(call, Vote) and bool(self.filter.peers)
         self.has_led |= isinstance(call, Replicate) and bool(self.filter.peers)
 
     def judge_call(self, peer: Node, call: Vote | Replicate) -> Verdict:
@@ -59,9 +60,7 @@ class ModelFirewall(Firewall):
         if isinstance(call, Vote):
             if self.is_closed:
                 return Verdict.RESET
-            is_following = (
-                now - max(self.notes.get(HEARD, -math.inf), self.backed_at) < 2 * BROADCAST_S
-            )
+            is_following = now - self.notes.get(HEARD, -math.inf) < 2 * BROADCAST_S
             return self._ignore(peer) if is_following else Verdict.PASS
         is_doubtful = peer.address in chosen.distrusted and call.term != chosen.trusted_term
         if (call.record is None and is_doubtful) or self.is_closed:
@@ -76,12 +75,13 @@ class ModelFirewall(Firewall):
 
     def lets_answer_out(self, answer: Answer) -> bool:
         if answer.is_success and self.filter.peers:
-            self.notes[HEARD] = self.clock.now
+            self.notes[HEARD], self._stands = self.clock.now, False
         return not (answer.is_success and self.is_closed)
 
     def lets_answer_in(self, peer: Node, answer: Answer) -> bool:
         if answer.is_success:
-            self.notes[peer.address] = self.backed_at = self.clock.now
+            self.notes[peer.address] = self.clock.now
+            self.has_led, self._stands = self.has_led or self._stands, False
             return True
         # XML-RPC names the cause of a refusal, and gRPC only the term.
         if peer.zone.has_grpc:

@@ -182,10 +182,18 @@ def test_an_ignored_candidate_does_not_wait_for_long(port: int):
 
 
 @each_port
-@pytest.mark.usefixtures("wall")
-def test_a_candidate_that_has_just_got_a_vote_ignores_its_rivals(port: int):
+def test_a_vote_protects_a_winner_before_its_first_heartbeat(wall: firewall.Firewall, port: int):
     assert exchange(OWN, PEER, port, vote(port), success(port)) == "answered"
-    assert exchange(PEER, OWN, port, vote(port)) == "call dropped"
+    assert wall.has_led
+    assert exchange(PEER, OWN, port, vote(port)) == "call rejected"
+
+
+@each_port
+def test_a_forwarded_write_is_not_taken_for_a_vote(wall: firewall.Firewall, port: int):
+    assert exchange(OWN, PEER, port, vote(port), refusal(port, TERM, "Already voted")) == "answered"
+    assert exchange(PEER, OWN, port, replicate(port, TERM), success(port)) == "answered"
+    assert exchange(OWN, PEER, port, b"a write", success(port)) == "answered"
+    assert not wall.has_led
 
 
 @each_port

@@ -23,7 +23,9 @@ def test_random_faults_lose_no_write_and_cause_no_harm(first: int):
         assert judge(schedule, ModelSupervisor).violations == [], str(schedule)
 
 
-@pytest.mark.parametrize("seed", [629, 4865, 15481, 16861, 52045, 52197, 52769, 57411])
+@pytest.mark.parametrize(
+    "seed", [629, 4865, 15481, 16861, 24348, 30402, 52045, 52197, 52769, 57411, 82947, 83814]
+)
 def test_schedules_that_once_failed(seed: int):
     schedule = Schedule.of(seed)
     assert judge(schedule, ModelSupervisor).violations == []

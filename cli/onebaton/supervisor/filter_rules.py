@@ -17,8 +17,8 @@ TABLE = "inet onebaton_supervisor"
 LED, CONFIRMED = "led", "confirmed"
 #: The supervisor renews this entry for as long as its server is blocked.
 CLOSED = "closed"
-#: A granted vote protects a new leader until it has sent its first heartbeat.
-_BACKED = "backed"
+#: This server has asked for a vote. A write that a follower forwards has the same answer.
+_STANDS = "stands"
 #: The ignored requests of each candidate.
 _ASKED = "asked"
 #: A packet with the first mark is answered by a reset. With the second, it becomes one.
@@ -85,7 +85,7 @@ def format_iptables(chosen: Filter, settings: Settings, present: str) -> str:
         for chain, side, rules in (
             (_FROM, "dport", _judge_calls(protocol, chosen, following_s)),
             (_FROM, "sport", _judge_answers(protocol)),
-            (_TO, "dport", [f"{_IS_ALIVE} {_has(protocol.replicate)} {_note(LED)}"]),
+            (_TO, "dport", _note_own_calls(protocol)),
             (_TO, "sport", _judge_own_answers(protocol)),
         ):
             lines += [f"-A {chain} -p tcp --{side} {port} {rule}" for rule in rules]
@@ -109,17 +109,21 @@ def _judge_calls(protocol: wire.Protocol, chosen: Filter, following_s: int) -> I
     vote = f"-m mark ! --mark {_REJECT_MARK} {_has(protocol.vote)}"
     asked = f"-m recent --name onebaton-{_ASKED}"
     is_third = f"{asked} --set {asked} --rcheck --seconds 2 --hitcount 3"
-    for note in (HEARD, _BACKED):
-        yield f"{_is_noted(note, following_s)} {vote} {is_third} -j MARK --set-mark {_REJECT_MARK}"
-        yield f"{_is_noted(note, following_s)} {vote} -j DROP"
+    yield f"{_is_noted(HEARD, following_s)} {vote} {is_third} -j MARK --set-mark {_REJECT_MARK}"
+    yield f"{_is_noted(HEARD, following_s)} {vote} -j DROP"
     for heartbeat in protocol.heartbeats:
         # An address that no server has keeps the rule, and so its list, in the kernel.
         senders = ",".join(sorted(chosen.distrusted)) or "127.0.0.1"
         yield f"-s {senders} {_matches(heartbeat)} {_reset(REJECTED)}"
 
 
+def _note_own_calls(protocol: wire.Protocol) -> Iterator[str]:
+    yield f"{_IS_ALIVE} {_has(protocol.vote)} {_note(_STANDS)}"
+    yield f"{_IS_ALIVE} {_has(protocol.replicate)} {_note(LED)}"
+
+
 def _judge_own_answers(protocol: wire.Protocol) -> Iterator[str]:
-    yield f"{_has(protocol.success)} {_note(HEARD)}"
+    yield f"{_has(protocol.success)} {_note(HEARD)} {_take_note(_STANDS)}"
     yield f"{_is_noted(CLOSED, 1)} {_has(protocol.success)} -j MARK --set-mark {_RESET_MARK}"
 
 
@@ -128,7 +132,9 @@ def _judge_answers(protocol: wire.Protocol) -> Iterator[str]:
         yield f"{_is_noted(LED)} {_matches(refusal)} {_reset(CHALLENGED)}"
     for failed_login in protocol.failed_logins:
         yield f"{_has(failed_login)} {_reset(CHALLENGED)}"
-    yield f"{_has(protocol.success)} -m recent --name onebaton-{CONFIRMED} --set {_note(_BACKED)}"
+    # Any vote may be the deciding one, and the winner may never get to send a heartbeat.
+    confirm = f"-m recent --name onebaton-{CONFIRMED} --set"
+    yield f"{_has(protocol.success)} {confirm} {_take_note(_STANDS)} {_note(LED)}"
 
 
 def _has(content: bytes, negation: str = "") -> str:
@@ -142,6 +148,11 @@ def _matches(match: wire.Match) -> str:
 
 def _note(name: str) -> str:
     return f"-m recent --name onebaton-{name} --mask 0.0.0.0 --set"
+
+
+def _take_note(name: str) -> str:
+    """Matches if the note exists, and removes it."""
+    return f"-m recent --name onebaton-{name} --mask 0.0.0.0 --remove"
 
 
 def _is_noted(name: str, within_s: int = 0) -> str:

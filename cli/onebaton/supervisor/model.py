@@ -52,7 +52,6 @@ class Peer:
 
     :param status: ``None`` without a fresh answer. A settled supervisor does not ask.
     :param unconfirmed_s: since it last accepted a heartbeat or a record of this node's ``oned``.
-    :param reached_s: since it or this node's ``oned`` was last silent.
     :param has_returned: it has been silent and unconfirmed for long, and has just answered.
     """
 
@@ -60,7 +59,6 @@ class Peer:
     presence: Presence = Presence.ANSWERS
     status: Status | None = None
     unconfirmed_s: float = 0.0
-    reached_s: float = math.inf
     has_returned: bool = False
 
 
@@ -123,7 +121,7 @@ class Node:
     """The supervisor's own machine.
 
     :param filter: ``None`` if it is not loaded; ``filter_error`` then says why, after an attempt.
-    :param has_led: this run of ``oned`` has sent a heartbeat, so the filter protects it.
+    :param has_led: ``oned`` has got a vote or sent a heartbeat, so the filter protects it.
     :param has_failed_update: since the last look, a leader has logged a write that it gave up.
     :param has_any_address: of the virtual IPs; ``has_all_addresses`` likewise.
     :param missing_services: units that a leader needs, and that do not run.
@@ -167,6 +165,7 @@ class Observation:
     :param peers: empty if they are unknown, or if the zone does not list this server.
     :param has_foreign_peers: the zone lists servers that cannot be called by HTTP and IPv4.
     :param unheard_s: since ``oned`` last accepted a call of Raft, or began to listen.
+    :param has_heard: it has accepted one. Until then, its election timer has 15 s more.
     :param unchallenged_s: since the filter last kept something from this leader.
     :param is_rejecting: the filter has just rejected a distrusted heartbeat.
     :param stalled_s: for how long the tail's first record has been waiting.
@@ -183,6 +182,7 @@ class Observation:
     peers: tuple[Peer, ...] = ()
     has_foreign_peers: bool = False
     unheard_s: float = 0.0
+    has_heard: bool = True
     unchallenged_s: float = math.inf
     is_rejecting: bool = False
     stalled_s: float = 0.0

@@ -92,9 +92,10 @@ def _may_lack_tail(seen: Observation, log: Log, peer: Peer) -> bool:
     if status and status.last_term == log.last_term and status.last_index >= log.last_index:
         return False
     # A leader with a quorum confirms each record with its next heartbeat.
-    patience_s = 3 * seen.node.heartbeat_s
-    # Where two are no majority, a tail can arrive just as a silent server returns as the leader.
-    return seen.stalled_s >= patience_s or (seen.majority > 2 and peer.reached_s < 2 * patience_s)
+    is_stalled = seen.stalled_s >= 3 * seen.node.heartbeat_s
+    # Where two are no majority, a replaced leader's record can arrive just before a heartbeat of
+    # its successor, for instance after a freeze of this node.
+    return is_stalled or seen.majority > 2
 
 
 def _list_refused(seen: Observation, log: Log) -> frozenset[str]:
@@ -172,7 +173,7 @@ def _tend_follower(seen: Observation) -> Iterator[Action]:
         leaders = (one.server_id for one in seen.statuses if one.role is Role.LEADER)
         reason = "the leader has yet to correct its log"
         yield actions.Postpone(seen.term, next(leaders, -1), reason=reason)
-    elif is_election_near and (first := _find_rival(seen)) is not None:
+    elif is_election_near and seen.has_heard and (first := _find_rival(seen)) is not None:
         # All timers would expire together, and the loser would outbid the winner.
         yield actions.Postpone(seen.term, -1, reason=f"server {first} stands first")
 

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 from onebaton.supervisor import actions, raft_rules, role_rules
 from onebaton.supervisor.actions import Action
-from onebaton.supervisor.model import Filter, Mode, Observation, Process, Role
+from onebaton.supervisor.model import FRESH_S, Filter, Mode, Observation, Process, Role
 from onebaton.supervisor.problems import report_problem
 
 #: The drivers get this long to end after ``oned``.
@@ -59,3 +59,9 @@ def _set_filter(seen: Observation) -> Iterator[Action]:
         yield actions.EndProtection(reason="oned has ended")
     elif node.has_led and seen.role is Role.FOLLOWER:
         yield actions.EndProtection(reason="it has stepped down", after_s=seen.quiet_s)
+    elif node.has_led and seen.role is Role.CANDIDATE and _is_status_after_votes(seen):
+        yield actions.EndProtection(reason="its votes were too few")
+
+
+def _is_status_after_votes(seen: Observation) -> bool:
+    return all(peer.unconfirmed_s >= FRESH_S for peer in seen.peers)

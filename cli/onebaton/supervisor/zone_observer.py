@@ -57,7 +57,6 @@ class ZoneObserver:
         #: A tail that is there at the first look may have been waiting for long.
         self._tail: tuple[int, float] | None = None
         self._down_at = -math.inf
-        self._silent_at: dict[str, float] = {}
 
     def observe(self, node: Node, readings: Readings, now: float) -> Observation:
         log, own, times = readings.log, readings.own, self._times
@@ -72,9 +71,6 @@ class ZoneObserver:
             del times[name]
         if node.process is not Process.RUNNING or not is_listening:
             times[HEARD] = self._down_at = now
-        if own.presence.is_silent:
-            # Calls of any server may be waiting in its sockets.
-            self._silent_at |= dict.fromkeys(readings.peers, now)
         self._previous = seen = Observation(
             node,
             status=self._choose_own_status(own, log, now),
@@ -86,6 +82,7 @@ class ZoneObserver:
             peers=tuple(self._observe_peer(node, *one, now) for one in readings.peers.items()),
             has_foreign_peers=readings.has_foreign_peers,
             unheard_s=now - times.setdefault(HEARD, now),
+            has_heard=times[HEARD] > self._down_at,
             unchallenged_s=now - times[CHALLENGED],
             is_rejecting=now - times[REJECTED] < 3 * node.heartbeat_s,
             stalled_s=self._measure_stall(log, now),
@@ -107,19 +104,15 @@ class ZoneObserver:
         if not node.has_led:
             self._times[address] = now
         unconfirmed_s = now - self._times.setdefault(address, now)
-        is_silent = reading.presence.is_silent
-        if is_silent:
-            self._silent_at[address] = now
         earlier = self._previous.peers if self._previous is not None else ()
-        has_returned = not is_silent and any(
+        has_returned = not reading.presence.is_silent and any(
             one.address == address
             and one.presence.is_silent
             and one.unconfirmed_s >= node.election_s
             for one in earlier
         )
-        reached_s = now - self._silent_at.get(address, -math.inf)
         status = reading.status if now - reading.asked_at < FRESH_S else None
-        return Peer(address, reading.presence, status, unconfirmed_s, reached_s, has_returned)
+        return Peer(address, reading.presence, status, unconfirmed_s, has_returned)
 
     def _measure_stall(self, log: Log | None, now: float) -> float:
         if log is None:
