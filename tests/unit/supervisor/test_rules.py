@@ -119,6 +119,18 @@ def test_a_tail_that_waits_is_trusted_only_to_servers_that_have_it():
     assert filter_of(stalled, stalled_s=0.5).distrusted == set()
 
 
+def test_among_five_only_the_last_records_term_is_trusted_without_asking():
+    chosen = filter_of(FOLLOWER, peers=tuple(Peer(f"10.0.0.{number}") for number in range(2, 6)))
+    assert (chosen.distrusted, chosen.trusted_term) == (chosen.peers, TERM)
+
+
+@pytest.mark.parametrize(("vote_s", "wanted"), [(0.5, []), (2.0, [actions.EndProtection])])
+def test_a_candidate_is_protected_until_its_vote_has_proved_too_few(vote_s: float, wanted: list):
+    peers = peer(SECOND, unconfirmed_s=vote_s), lost(THIRD)
+    status = Status(1, Role.CANDIDATE, TERM)
+    assert kinds(FOLLOWER, has_led=True, status=status, peers=peers) == wanted
+
+
 def test_a_server_without_a_valid_term_is_restarted_above_all_others():
     log = replace(FOLLOWER.log, term=NO_TERM)
     peers = (lost(SECOND, STOPPED), peer(THIRD, term=TERM + 5))
