@@ -93,9 +93,9 @@ def _may_lack_tail(seen: Observation, log: Log, peer: Peer) -> bool:
         return False
     # A leader with a quorum confirms each record with its next heartbeat.
     is_stalled = seen.stalled_s >= 3 * seen.node.heartbeat_s
-    # Where two are no majority, a replaced leader's record can arrive just before a heartbeat of
-    # its successor, for instance after a freeze of this node.
-    return is_stalled or seen.majority > 2
+    # From five servers on, a leader can be elected without its predecessor and without this server.
+    # The predecessor's record can then arrive just before a heartbeat, for instance after a freeze.
+    return is_stalled or len(seen.peers) > seen.majority
 
 
 def _list_refused(seen: Observation, log: Log) -> frozenset[str]:

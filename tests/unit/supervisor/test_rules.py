@@ -120,8 +120,10 @@ def test_a_tail_that_waits_is_trusted_only_to_servers_that_have_it():
 
 
 def test_among_five_only_the_last_records_term_is_trusted_without_asking():
-    chosen = filter_of(FOLLOWER, peers=tuple(Peer(f"10.0.0.{number}") for number in range(2, 6)))
+    peers = tuple(Peer(f"10.0.0.{number}") for number in range(2, 6))
+    chosen = filter_of(FOLLOWER, peers=peers)
     assert (chosen.distrusted, chosen.trusted_term) == (chosen.peers, TERM)
+    assert filter_of(FOLLOWER, peers=peers[:3]).distrusted == set()
 
 
 @pytest.mark.parametrize(("vote_s", "wanted"), [(0.5, []), (2.0, [actions.EndProtection])])
