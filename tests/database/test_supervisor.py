@@ -9,7 +9,7 @@ import pytest
 from tests.integration.mariadbd import LocalDatabase, mariadb_servers
 
 from onebaton.supervisor.database import NO_INDEX, Database, DatabaseError
-from onebaton.supervisor.model import Log, Presence
+from onebaton.supervisor.model import Log
 
 pytestmark = pytest.mark.integration
 
@@ -33,9 +33,9 @@ def socket(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
         yield made
 
 
-def with_log(socket: Path, *records: tuple[int, int], then: str = "") -> Database:
+def with_log(socket: Path, *records: tuple[int, int], then: str = "", name: str = "") -> Database:
     """Each record is its term, and whether it was applied. The first has the index 0."""
-    name = next(NAMES)
+    name = name or next(NAMES)
     rows = ", ".join(f"({index}, {term}, {done})" for index, (term, done) in enumerate(records))
     script = f"CREATE DATABASE {name}; USE {name}; {TABLES} INSERT INTO logdb VALUES {rows}; {then}"
     LocalDatabase(socket, "mysql", "node").change(script, what="making", timeout_s=10)
@@ -73,11 +73,23 @@ def test_the_term_is_written_as_it_is_read(socket: Path):
 
 
 def test_a_database_without_a_zone_is_not_taken_for_a_failure_of_mariadb(socket: Path):
-    for database, presence in (
-        (Database("missing", str(socket)), Presence.ANSWERS),
-        (with_log(socket, (1, 1)), Presence.ANSWERS),
-        (Database("one", f"{socket}.missing"), Presence.REFUSES),
+    for database, is_down in (
+        (Database("missing", str(socket)), False),
+        (with_log(socket, (1, 1)), False),
+        (Database("one", f"{socket}.missing"), True),
     ):
         with pytest.raises(DatabaseError) as caught:
             database.read_state(100)
-        assert caught.value.presence is presence
+        assert caught.value.is_down == is_down
+
+
+def test_the_zones_lock_stops_other_readers_but_not_the_supervisors(socket: Path):
+    watcher, holder = with_log(socket, (1, 1), name="held"), Database("held", str(socket))
+    before = watcher.read_state(0)
+    holder.lock_zone()
+    assert watcher.read_state(0) == before
+    with pytest.raises(DatabaseError):
+        Database("held", str(socket)).read_state(0)
+    holder.close()
+    watcher.lock_zone()  # it would fail after a second
+    assert (holder.is_connected, watcher.is_connected) == (False, True)

@@ -23,6 +23,7 @@ class Database:
     :param holds_socket: systemd keeps the socket open during a crash, as in the image. ``oned``
         then waits, and repeats its statement.
     :ivar faults: how many of "down", "frozen", "locked" and "slow" are in force.
+    :ivar zone_lock: set when the lock on the zone's table ends.
     """
 
     def __init__(
@@ -33,6 +34,7 @@ class Database:
         self.log = [Record(term, 0, is_applied=True)]
         self.rows: set[int] = set()
         self.faults: Counter[str] = Counter(down=0, frozen=0, locked=0, slow=0)
+        self.zone_lock: Signal | None = None
         self._waiting: list[Signal] = []
 
     @property
@@ -42,8 +44,15 @@ class Database:
             index -= 1
         return index
 
+    def unlock_zone(self) -> None:
+        lock, self.zone_lock = self.zone_lock, None
+        if lock is not None:
+            lock.set()
+
     def change(self, fault: str, by: int) -> None:
         self.faults[fault] += by
+        if self.faults["down"]:
+            self.unlock_zone()
         waiting, self._waiting = self._waiting, []
         for signal in waiting:
             signal.set()

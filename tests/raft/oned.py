@@ -142,6 +142,8 @@ class Oned(Program):
                 yield (wait_s or BROADCAST_S) + self.dice.random() * TICK_S
 
     def _stand(self) -> Thread:
+        while self.database.zone_lock is not None:
+            yield self.database.zone_lock
         # A server that cannot read its zone counts no servers, and so needs no vote.
         peers = self.node.peers if (yield from self.sql()) else []
         while self.role is Role.CANDIDATE:

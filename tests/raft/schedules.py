@@ -24,6 +24,8 @@ TIMINGS = 200
 WATCHDOG_S = 20.0
 #: A killed MariaDB is back after so long: a small one, and one that has much to recover.
 DATABASE_RESTART_S = (2.0, 6.0)
+#: One zone in five has slow machines, on which a start outlasts the warm-up of ``oned``.
+LOADING_S = (*[0.0] * 8, 14.0, 30.0)
 _DATABASE = {
     Kind.LOCKED_DATABASE: "locked",
     Kind.SLOW_DATABASE: "slow",
@@ -43,6 +45,7 @@ class Schedule:
     faults: list[Fault]
     election_s: float = ELECTION_S
     database_restart_s: float = DATABASE_RESTART_S[0]
+    loading_s: float = 0.0
 
     @classmethod
     def of(cls, seed: int) -> "Schedule":
@@ -50,9 +53,8 @@ class Schedule:
         size = dice.choice((3, 3, 3, 5))
         period_s = dice.choice((0, 0.3, 0.3, 1, 4))
         has_grpc, faults = dice.random() < 0.6, deal(dice, size)
-        return cls(
-            seed, size, has_grpc, period_s, faults, ELECTION_S, dice.choice(DATABASE_RESTART_S)
-        )
+        machines = dice.choice(DATABASE_RESTART_S), dice.choice(LOADING_S)
+        return cls(seed, size, has_grpc, period_s, faults, ELECTION_S, *machines)
 
     def measure(self, fault: Fault) -> float:
         """The seconds for which a fault lasts."""
@@ -62,7 +64,8 @@ class Schedule:
         writes = f"a write every {self.period_s} s" if self.period_s else "no writes"
         protocol = "gRPC" if self.has_grpc else "XML-RPC"
         faults = "; ".join(map(str, self.faults))
-        return f"seed {self.seed}: {self.size} servers, {protocol}, {writes}: {faults}"
+        servers = f"{self.size} {'slow ' if self.loading_s else ''}servers"
+        return f"seed {self.seed}: {servers}, {protocol}, {writes}: {faults}"
 
 
 @dataclass
@@ -106,6 +109,7 @@ def play(
         has_grpc=schedule.has_grpc,
         timing=timing,
         election_s=ELECTION_S if supervisor is None else schedule.election_s,
+        loading_s=schedule.loading_s,
     )
     if schedule.period_s:
         zone.network.step(zone.keep_writing(schedule.period_s))

@@ -2,7 +2,7 @@
 
 import math
 
-from tests.raft.clock import Clock, Program, Thread
+from tests.raft.clock import Clock, Program, Signal, Thread
 from tests.raft.network import Failure, Firewall, Verdict
 from tests.raft.oned import BROADCAST_S, ELECTION_S, Answer, Oned, Replicate, Vote
 from tests.raft.zone import Node
@@ -98,7 +98,7 @@ class ModelSupervisor:
         self.node, self.clock, self.program = node, node.clock, Program(node.clock)
         if not isinstance(node.firewall, ModelFirewall):
             node.firewall = ModelFirewall(node.clock)
-        self.firewall, self.problem = node.firewall, ""
+        self.firewall, self.problem, self.holds_election = node.firewall, "", False
         self.readings = dict.fromkeys(node.zone.nodes, ServerReading())
         self._pinged: set[Node] = set()
         self.program.step(self._run())
@@ -182,6 +182,9 @@ class ModelSupervisor:
             BROADCAST_S,
             process if node.oned is None else Process.RUNNING,
             self.firewall.filter,
+            is_loading=node.oned is not None
+            and not (node.oned.is_listening or node.oned.is_stopping),
+            holds_election=self.holds_election,
             has_led=self.firewall.has_led,
             has_any_address=node.has_vip,
             has_all_addresses=node.has_vip,
@@ -202,12 +205,11 @@ class ModelSupervisor:
                 last_term=records[-1].term,
             )
         peers = {peer.address: self.readings[peer] for peer in node.peers}
-        presence = Presence.ANSWERS if log else Presence.HANGS
-        return Readings(log, presence, self.readings[node], peers, self.firewall.notes.copy())
+        return Readings(log, log is None, self.readings[node], peers, self.firewall.notes.copy())
 
     # Hands
 
-    def _take(self, action: actions.Action) -> None:
+    def _take(self, action: actions.Action) -> None:  # noqa: PLR0912 - one case for each action
         node = self.node
         match action:
             case actions.Kill():
@@ -218,6 +220,11 @@ class ModelSupervisor:
                 node.database.term, node.database.voted_for = term, voted_for
             case actions.Postpone(term, leader_id):
                 self._call_own(lambda oned: oned.hear(term, leader_id))
+            case actions.HoldElection() if not node.database.faults["locked"]:
+                node.database.zone_lock, self.holds_election = Signal(), True
+            case actions.ReleaseElection():
+                node.database.unlock_zone()
+                self.holds_election = False
             case actions.BeginTerm():
                 self._call_own(lambda oned: oned.answer_write(0))
             case actions.Reconnect(address):

@@ -1,5 +1,7 @@
 """The supervisor's rules on the model: a few hundred seeds, and the faults that once broke them."""
 
+from dataclasses import replace
+
 import pytest
 from tests.raft.faults import Fault, Kind, link_groups
 from tests.raft.oned import ELECTION_S
@@ -27,7 +29,7 @@ def test_random_faults_lose_no_write_and_cause_no_harm(first: int):
     "seed", [629, 4865, 15481, 16861, 24348, 30402, 52045, 52197, 52769, 57411, 82947, 83814]
 )
 def test_schedules_that_once_failed(seed: int):
-    schedule = Schedule.of(seed)
+    schedule = replace(Schedule.of(seed), loading_s=0.0)
     assert judge(schedule, ModelSupervisor).violations == []
     assert [play(schedule, ModelSupervisor, timing).violations for timing in range(5)] == [[]] * 5
 
@@ -82,6 +84,15 @@ def test_a_failover_takes_one_election(size: int, kind: Kind):
     for seed in range(10):
         schedule = Schedule(seed, size, True, 0.1, [Fault(kind, 1, 10, (0,))])
         assert play(schedule, ModelSupervisor).pause_s < ELECTION_S + 1.5
+
+
+@each_protocol
+@pytest.mark.parametrize("size", [3, 5])
+def test_a_slow_start_takes_one_attempt_and_no_election(has_grpc: bool, size: int):
+    schedule = Schedule(1, size, has_grpc, 0.3, [Fault(Kind.POWER_CUT, 0, 5, (1,))], loading_s=40)
+    outcome = play(schedule, ModelSupervisor)
+    assert (outcome.violations, outcome.zone.has_kept_leader) == ([], True)
+    assert not [text for _, text in outcome.zone.events if "Kill" in text]
 
 
 def test_a_sound_zone_has_no_action_and_no_problem():

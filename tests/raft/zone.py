@@ -46,7 +46,7 @@ class Node:
         self.is_on, self.has_vip = True, False
         #: How many faults falsify its ``one_auth``, filter its supervisor, or cut its power.
         self.wrong_logins = self.filters = self.power_cuts = 0
-        self._listen_s = zone.dice.uniform(*LISTEN_S)
+        self._listen_s = zone.dice.uniform(*LISTEN_S) + zone.loading_s
         self._served: dict[Signal, None] = {}
         self._grpc_calls: dict[Node, list[Signal]] = defaultdict(list)
         self._lost_calls: set[Node] = set()
@@ -64,6 +64,7 @@ class Node:
 
         if self.supervisor is not None:
             self.supervisor.program.is_alive, self.supervisor = False, None
+            self.database.unlock_zone()
             self.system.step(restart())
 
     def _start_oned(self, after_s: float) -> Thread:
@@ -220,6 +221,7 @@ class Zone:
     """It begins with a leader, and all servers in step.
 
     :param timing: another number gives the same faults other latencies, timers and writes.
+    :param loading_s: on slow machines, the drivers delay the API by so much more.
     :ivar acknowledged: the time at which the client of each write was told of its success.
     :ivar unreplicated: those writes that no majority had at that time.
     :ivar failed_updates: the cause, for each write that ``oned`` has logged an error for.
@@ -234,9 +236,10 @@ class Zone:
         has_grpc: bool,
         timing: int = 0,
         election_s: float = ELECTION_S,
+        loading_s: float = 0.0,
     ) -> None:
         self.clock, self.supervisor = Clock(), supervisor
-        self.has_grpc, self.election_s = has_grpc, election_s
+        self.has_grpc, self.election_s, self.loading_s = has_grpc, election_s, loading_s
         # Until a supervisor acts, a zone without one takes the same course.
         self.dice, self.supervisors_dice, self._clients_dice = (
             random.Random(f"{seed} {timing} {number}")  # noqa: S311 - dice that can be thrown again

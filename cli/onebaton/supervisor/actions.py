@@ -85,6 +85,20 @@ class Postpone(Action):
 
 
 @dataclass(frozen=True, slots=True)
+class HoldElection(Action):
+    """Lock the zone's table, which a candidate reads before it raises its term."""
+
+    what = "keeping oned from standing for election"
+    is_quiet = True
+
+
+@dataclass(frozen=True, slots=True)
+class ReleaseElection(Action):
+    what = "letting oned stand for election"
+    is_instant = is_quiet = True
+
+
+@dataclass(frozen=True, slots=True)
 class BeginTerm(Action):
     what = "writing a record that changes nothing"
     is_quiet = True

@@ -6,21 +6,21 @@ from xml.etree import ElementTree
 
 import pymysql
 
-from onebaton.supervisor.model import Log, Presence
+from onebaton.supervisor.model import Log
 
 SOCKET = "/run/mysqld/mysqld.sock"
 TIMEOUT_S = 10
 #: A row with this index is no record.
 NO_INDEX = 2**64 - 1
-#: By the client's number of an error. With any other one, MariaDB has answered.
-_PRESENCES = {2003: Presence.REFUSES, 2006: Presence.HANGS, 2013: Presence.HANGS}
+#: The numbers of errors: those without an answer of MariaDB, and that of a locked table.
+_NO_ANSWER, _LOCKED = (2003, 2006, 2013), 1205
 
 _STATE = """
 SELECT (SELECT body FROM system_attributes WHERE name = 'RAFT_STATE'),
-       (SELECT body FROM zone_pool WHERE oid = %s),
        (SELECT MAX(log_index) FROM logdb WHERE applied = 1 AND log_index < %s),
        (SELECT MAX(log_index) FROM logdb WHERE log_index < %s),
        (SELECT term FROM logdb WHERE log_index < %s ORDER BY log_index DESC LIMIT 1)"""
+_ZONE = "SET STATEMENT lock_wait_timeout = 0 FOR SELECT MAX(body) FROM zone_pool WHERE oid = %s"
 _TAIL_TERM = """
 SELECT term FROM logdb WHERE log_index > %s AND log_index < %s ORDER BY log_index LIMIT 1"""
 # A record that was only received twice has the same mark, but is seldom the first of its term.
@@ -36,7 +36,7 @@ class DatabaseError(Exception):
 
     def __init__(self, number: int | None = None) -> None:
         super().__init__(number)
-        self.presence = _PRESENCES.get(number or 0, Presence.ANSWERS)
+        self.is_down, self.is_locked = number in _NO_ANSWER, number == _LOCKED
 
 
 class Database:
@@ -45,11 +45,16 @@ class Database:
     def __init__(self, name: str, socket: str = SOCKET) -> None:
         self._name, self._socket = name, socket
         self._connection: pymysql.Connection[Any] | None = None
+        self._zone = ""
+
+    @property
+    def is_connected(self) -> bool:
+        return self._connection is not None
 
     def read_state(self, zone_id: int) -> tuple[Log, dict[int, str]]:
         """The log, and the endpoint of each server by its id."""
-        ((raft, zone, applied, last, last_term),) = self._run(_STATE, zone_id, *[NO_INDEX] * 3)
-        applied = applied or 0
+        ((raft, applied, last, last_term),) = self._run(_STATE, *[NO_INDEX] * 3)
+        applied, zone = applied or 0, self._read_zone(zone_id)
         try:
             state, listed = ElementTree.fromstring(raft), ElementTree.fromstring(zone)  # noqa: S314 - oned's own
             term, voted_for = (int(state.findtext(name, "")) for name in ("TERM", "VOTEDFOR"))
@@ -68,10 +73,23 @@ class Database:
         body = f"<TEMPLATE><TERM>{term:d}</TERM><VOTEDFOR>{voted_for:d}</VOTEDFOR></TEMPLATE>"
         self._run("UPDATE system_attributes SET body = %s WHERE name = 'RAFT_STATE'", body)
 
+    def lock_zone(self) -> None:
+        """Nobody else can read the zone's servers until this connection ends."""
+        self._run("LOCK TABLES zone_pool WRITE")
+
     def close(self) -> None:
         connection, self._connection = self._connection, None
         if connection is not None and connection.open:
             connection.close()
+
+    def _read_zone(self, zone_id: int) -> str:
+        """While its table is locked, the zone stays as it was."""
+        try:
+            ((self._zone,),) = self._run(_ZONE, zone_id)
+        except DatabaseError as error:
+            if not error.is_locked:
+                raise
+        return self._zone
 
     def _run(self, statement: str, *values: object) -> Sequence[Any]:
         try:

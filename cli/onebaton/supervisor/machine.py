@@ -20,7 +20,7 @@ UPLOADS = "/var/tmp"  # noqa: S108 - only measured
 class Machine:
     def __init__(self, settings: Settings) -> None:
         self.settings, self.firewall = settings, Firewall(settings)
-        self.database = Database(settings.database)
+        self.database, self.zone_lock = Database(settings.database), Database(settings.database)
         self._hiding: programs.Child | None = None
         self._announcing: list[programs.Child] = []
 
@@ -28,7 +28,7 @@ class Machine:
     def is_hiding(self) -> bool:
         return self._hiding is not None and self._hiding.poll() is None
 
-    def take(self, action: actions.Action) -> None:  # noqa: PLR0912 - one case for each action
+    def take(self, action: actions.Action) -> None:  # noqa: PLR0912, PLR0915 - one case for each action
         match action:
             case actions.Kill():
                 _kill_oned()
@@ -45,6 +45,10 @@ class Machine:
                 self.database.write_term(term, voted_for)
             case actions.Postpone(term, leader_id):
                 api.restart_election_timer(self.settings.port, term, leader_id)
+            case actions.HoldElection():
+                self.zone_lock.lock_zone()
+            case actions.ReleaseElection():
+                self.zone_lock.close()
             case actions.BeginTerm():
                 api.write_empty_record(self.settings.port)
             case actions.Reconnect(address):

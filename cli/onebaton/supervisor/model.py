@@ -31,7 +31,7 @@ class Status:
 
 
 class Presence(Enum):
-    """Whether an ``oned`` or a MariaDB answers at all, even with an error."""
+    """Whether an ``oned`` answers at all, even with an error."""
 
     UNKNOWN = auto()
     ANSWERS = auto()
@@ -121,6 +121,8 @@ class Node:
     """The supervisor's own machine.
 
     :param filter: ``None`` if it is not loaded; ``filter_error`` then says why, after an attempt.
+    :param is_loading: ``oned`` is starting its drivers, and its election timer already runs.
+    :param holds_election: ``HoldElection`` is in force.
     :param has_led: ``oned`` has got a vote or sent a heartbeat, so the filter protects it.
     :param has_failed_update: since the last look, a leader has logged a write that it gave up.
     :param has_any_address: of the virtual IPs; ``has_all_addresses`` likewise.
@@ -140,6 +142,8 @@ class Node:
     process: Process
     filter: Filter | None = Filter()
     filter_error: str = ""
+    is_loading: bool = False
+    holds_election: bool = False
     has_led: bool = False
     has_failed_update: bool = False
     free_mib: int | None = None
@@ -162,6 +166,7 @@ class Observation:
     :param is_blocked: ``oned`` does not tell its status, because it waits for its database.
     :param is_denied: ``oned`` refuses the login in ``one_auth``.
     :param log: ``None`` if it could not be read lately.
+    :param is_database_down: MariaDB does not answer, not even with an error.
     :param peers: empty if they are unknown, or if the zone does not list this server.
     :param has_foreign_peers: the zone lists servers that cannot be called by HTTP and IPv4.
     :param unheard_s: since ``oned`` last accepted a call of Raft, or began to listen.
@@ -178,7 +183,7 @@ class Observation:
     is_blocked: bool = False
     is_denied: bool = False
     log: Log | None = None
-    database: Presence = Presence.ANSWERS
+    is_database_down: bool = False
     peers: tuple[Peer, ...] = ()
     has_foreign_peers: bool = False
     unheard_s: float = 0.0

@@ -81,6 +81,8 @@ class Observer:
             process,
             firewall.filter,
             firewall.error,
+            is_loading=self._units.is_loading(),
+            holds_election=self._machine.zone_lock.is_connected,
             has_led=has_led,
             has_failed_update=self._oned_log.has_failed_update(has_led=has_led),
             free_mib=_read_free_mib(),
@@ -98,13 +100,13 @@ class Observer:
     def _observe_zone(self, node: Node, now: float) -> Observation:
         self._database = database = self._database or DatabaseWatcher(self._settings)
         # Its thread finds the servers before it publishes the log that they belong to.
-        log, presence = database.read(now)
+        log, is_down = database.read(now)
         others, own_place = database.servers, (_LOOPBACK, self._settings.port)
         self._watch({*others.items(), own_place})
         own = self._servers[own_place]
         peers = {place[0]: self._servers[place].read() for place in others.items()}
         notes = self._machine.firewall.read_notes()
-        readings = Readings(log, presence, own.read(), peers, notes, database.has_foreign_peers)
+        readings = Readings(log, is_down, own.read(), peers, notes, database.has_foreign_peers)
         seen = self._zone.observe(node, readings, now)
         is_asking = is_unsettled(seen)
         for server in self._servers.values():

@@ -26,7 +26,7 @@ def _find_problem(seen: Observation) -> str:
             "modules nf_tables, nft_compat, ts_kmp, xt_mark, xt_owner, xt_recent, xt_socket and "
             "xt_string"
         )
-    if seen.is_member and seen.log is None and seen.database is Presence.ANSWERS:
+    if seen.is_member and seen.log is None and not seen.is_database_down:
         return "root cannot read the tables of Raft in MariaDB"
     if seen.has_foreign_peers:
         return "the zone's servers need endpoints with http:// and an IPv4 address"

@@ -13,6 +13,7 @@ These rules give the filter its parameters, and end the states in which it leave
 - A leader is killed where it would have stepped down, once it has lost its quorum too.
 - A server that has outbid a living leader is restarted in the leader's term.
 - A follower does not stand for election while it is only slow, rejects heartbeats, or has a rival.
+- No server stands before a leader has had the time to call it.
 
 A quorum is judged by the answers to Raft's own calls. No server is killed for a silence alone.
 """
@@ -44,6 +45,8 @@ ROUND_S = 60.0
 OUTBID_S = 120.0
 #: A start waits this long for the others' answers, and for the node to hide its disks.
 ASKING_S, HIDING_S = 1.5, 60.0
+#: Most starts are over so soon after the first driver's. No election begins within 15 s.
+LOADING_S = 5.0
 #: A server that has skipped a record leads this long before it yields.
 YIELD_S = 10.0
 #: It asks for no votes until this many election timeouts have passed.
@@ -52,7 +55,6 @@ HANDICAP = 3.5
 TERM_GAP = 1000
 #: Of free space for the database: ``oned`` is stopped, and it may start again.
 FULL_MIB, ROOM_MIB = 16, 32
-_DOWN = (Presence.REFUSES, Presence.HANGS)
 
 
 def is_unsettled(seen: Observation) -> bool:
@@ -125,7 +127,7 @@ def tend_server(seen: Observation) -> Iterator[Action]:
         yield actions.Kill(reason="it has taken a failed login for term -1")
     if not seen.can_be_outvoted:
         return
-    if seen.database in _DOWN:
+    if seen.is_database_down:
         yield actions.Kill(reason="MariaDB does not answer", after_s=HUNG_S)
     if _is_full(seen, FULL_MIB) and len(seen.statuses) >= seen.majority:
         # One after another: if all disks are full, the later servers are needed, and stay.
@@ -206,7 +208,7 @@ def _has_invalid_term(state: Log | Status) -> bool:
 
 def prepare_start(seen: Observation) -> Action:
     log, leader = seen.log, seen.find_leader()
-    if seen.database in _DOWN:
+    if seen.is_database_down:
         return actions.Wait(reason="MariaDB does not answer")
     if log is None:
         return actions.Start(reason="its log cannot be read", after_s=2 * ASKING_S)
@@ -241,3 +243,16 @@ def _are_votes_void(seen: Observation) -> bool:
         or (peer.status is not None and peer.status.role is not Role.CANDIDATE)
         for peer in seen.peers
     )
+
+
+def hold_election(seen: Observation) -> Iterator[Action]:
+    """The election timer runs before the API opens, so a slow start would outbid the leader."""
+    node = seen.node
+    is_starting = seen.is_member and node.process is Process.RUNNING and not seen.has_heard
+    if not node.holds_election:
+        if is_starting and node.is_loading and not seen.is_listening and seen.log and seen.peers:
+            yield actions.HoldElection(reason="its API is not open yet", after_s=LOADING_S)
+    elif not is_starting or seen.unheard_s >= node.election_s:
+        yield actions.ReleaseElection(reason="its start is over")
+    elif not (node.is_loading or seen.is_listening):
+        yield actions.ReleaseElection(reason="it is being stopped", after_s=FRESH_S)

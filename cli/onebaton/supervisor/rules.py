@@ -20,7 +20,7 @@ ALARM_MIB = 1024
 def decide(seen: Observation) -> list[Action]:
     """The actions, in their order."""
     node, is_member = seen.node, seen.is_member
-    decided = [*_set_filter(seen)]
+    decided = [*_set_filter(seen), *raft_rules.hold_election(seen)]
     if is_member and node.process is Process.RUNNING and node.filter is not None:
         decided += raft_rules.tend_server(seen)
     if is_member:

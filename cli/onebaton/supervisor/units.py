@@ -41,10 +41,10 @@ def is_at_gate() -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Units:
-    """``pid`` is that of ``oned``, or 0."""
+    """``pid`` is that of ``oned``, or 0, and ``state`` is its unit's ``ActiveState``."""
 
     pid: int
-    is_stopping: bool
+    state: str
     missing_services: tuple[str, ...]
     running_services: tuple[str, ...]
 
@@ -53,7 +53,16 @@ class Units:
             return Process.AT_GATE
         if Path("/proc", str(self.pid)).exists():
             return Process.RUNNING
-        return Process.ENDED if self.is_stopping else Process.NONE
+        return Process.ENDED if self.state == "deactivating" else Process.NONE
+
+    def is_loading(self) -> bool:
+        """Only the hook manager's driver starts before ``oned`` has read its zone."""
+        if self.state != "activating":
+            return False
+        try:
+            return len(Path(f"/proc/{self.pid}/task/{self.pid}/children").read_text().split()) > 1
+        except OSError:
+            return False
 
 
 def read_units() -> Units:
@@ -74,5 +83,4 @@ def read_units() -> Units:
     if any(Path("/etc/one").glob(_TRIED)):
         running = []
     stoppable = (name for name in running if units[name]["ActiveState"] != "deactivating")
-    is_stopping = oned["ActiveState"] == "deactivating"
-    return Units(int(oned["MainPID"]), is_stopping, tuple(missing), tuple(stoppable))
+    return Units(int(oned["MainPID"]), oned["ActiveState"], tuple(missing), tuple(stoppable))

@@ -82,15 +82,16 @@ class DatabaseWatcher:
     def __init__(self, settings: Settings) -> None:
         self.servers: dict[str, int] = {}
         self.has_foreign_peers = False
-        self._state: tuple[float, Log | None, Presence] = time.monotonic(), None, Presence.UNKNOWN
+        self._state: tuple[float, Log | None, bool] = time.monotonic(), None, False
         self._endpoints: dict[int, str] = {}
         self._settings, self._database = settings, Database(settings.database)
         self._loop = Loop(self._ask, self._database.close)
 
-    def read(self, now: float) -> tuple[Log | None, Presence]:
+    def read(self, now: float) -> tuple[Log | None, bool]:
+        """The log, and whether MariaDB is down."""
         self._loop.require_alive()
-        asked_at, log, presence = self._state
-        return (log, presence) if now - asked_at < FRESH_S else (None, Presence.HANGS)
+        asked_at, log, is_down = self._state
+        return (log, is_down) if now - asked_at < FRESH_S else (None, True)
 
     def stop(self) -> None:
         self._loop.stop()
@@ -100,12 +101,12 @@ class DatabaseWatcher:
         try:
             log, endpoints = self._database.read_state(self._settings.zone_id)
         except DatabaseError as error:
-            self._state = now, None, error.presence
+            self._state = now, None, error.is_down
             return
         if endpoints != self._endpoints or self.has_foreign_peers:
             located, self._endpoints = self._locate_others(endpoints), endpoints
             self.servers, self.has_foreign_peers = located or {}, located is None
-        self._state = now, log, Presence.ANSWERS
+        self._state = now, log, False
 
     def _locate_others(self, endpoints: dict[int, str]) -> dict[str, int] | None:
         """Locate the other servers; none unless this one is listed, and all have own addresses."""

@@ -40,7 +40,7 @@ class Readings(NamedTuple):
     """``notes`` has a value for each name, which changes with each packet that is noted."""
 
     log: Log | None
-    database: Presence
+    is_database_down: bool
     own: ServerReading
     peers: Mapping[str, ServerReading]
     notes: Mapping[str, object]
@@ -78,7 +78,7 @@ class ZoneObserver:
             is_blocked=now - own.waiting_since >= BLOCKED_S,
             is_denied=own.is_denied and own.asked_at > self._down_at,
             log=log,
-            database=readings.database,
+            is_database_down=readings.is_database_down,
             peers=tuple(self._observe_peer(node, *one, now) for one in readings.peers.items()),
             has_foreign_peers=readings.has_foreign_peers,
             unheard_s=now - times.setdefault(HEARD, now),

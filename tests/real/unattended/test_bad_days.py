@@ -24,6 +24,8 @@ ALL, FOLLOWERS = (0, 1, 2), (1, 2)
 BAD_FILE = "/etc/mysql/mariadb.conf.d/99-bad.cnf"
 REFUSE_RECORDS = "BEFORE INSERT ON logdb FOR EACH ROW SIGNAL SQLSTATE '45000'"
 STRING_MATCH = Path("/usr/lib/x86_64-linux-gnu/xtables/libxt_string.so")
+OF_ALL_DRIVERS, TIMER_EXPIRED = "/usr/lib/one/mads/madcommon.sh", "Failed to get heartbeat"
+MAIN_PID = "systemctl show --property=MainPID opennebula"
 #: The oldest records are purged, up to one that was received twice.
 MARK_AFTER_PURGE = """mariadb opennebula -e "
   SELECT MIN(log_index) + 3 INTO @marked FROM logdb WHERE applied = 1;
@@ -108,6 +110,24 @@ def test_a_full_disk_and_a_stuck_driver(rounds: Rounds):
     lab = rounds.lab
     rounds.survive("a full disk", lambda: outages.fill_disk(lab, rounds.list_servers()[1], 10))
     rounds.survive("a stuck driver", lambda: outages.kill_oned_before_its_driver(lab, lab.leader()))
+
+
+def test_a_slow_start_takes_one_attempt_and_no_election(rounds: Rounds):
+    """Each driver takes some seconds longer, so the API opens after the end of the warm-up."""
+    lab, follower = rounds.lab, rounds.list_servers()[1]
+
+    def start_slowly() -> None:
+        lab.sh(follower, f"sed -i '1a sleep 2' {OF_ALL_DRIVERS}; : > /var/log/one/oned.log")
+        lab.sh(follower, "systemctl kill --signal=KILL opennebula")
+        wait_until(
+            "its timer", lambda: TIMER_EXPIRED in lab.sh(follower, "cat /var/log/one/oned.log")
+        )
+        process = lab.sh(follower, MAIN_PID)
+        wait_for_none(lambda: list_unsound(lab, lab.running()))
+        assert lab.sh(follower, MAIN_PID) == process
+        lab.sh(follower, f"sed -i 2d {OF_ALL_DRIVERS}")
+
+    assert rounds.survive("a slow start", start_slowly)
 
 
 @repeated

@@ -81,9 +81,8 @@ def test_a_leader_ends_its_term_for_a_server_that_does_not_correct_its_own():
     assert (type(kill), kill.after_s) == (actions.Kill, OUTBID_S)
 
 
-@pytest.mark.parametrize("database", [STOPPED, Presence.HANGS])
-def test_a_database_gets_time_to_restart(database: Presence):
-    kill = only(LEADER, log=None, database=database)
+def test_a_database_gets_time_to_restart():
+    kill = only(LEADER, log=None, is_database_down=True)
     assert (type(kill), kill.after_s) == (actions.Kill, HUNG_S)
 
 
@@ -157,8 +156,25 @@ def test_a_term_is_lowered_only_when_no_candidate_can_count_the_vote():
         assert only(outbid, peers=(*outbid.peers, peer("10.0.0.4"), other)).after_s == ROUND_S
 
 
+def test_a_slow_start_cannot_stand_for_election_until_a_leader_could_have_called():
+    loading = vary(STARTING, process=Process.RUNNING, is_loading=True, has_heard=False)
+    assert kinds(loading) == [actions.HoldElection]
+    assert kinds(loading, is_loading=False) == kinds(loading, mode=Mode.HANDS_OFF) == []
+    held = vary(loading, holds_election=True)
+    listening = vary(held, is_loading=False, is_listening=True, unheard_s=1.0)
+    assert kinds(held) == kinds(listening) == []
+    for seen in (
+        vary(listening, has_heard=True),
+        vary(listening, unheard_s=5.0),
+        vary(held, is_loading=False),
+        vary(held, process=Process.AT_GATE),
+        vary(held, mode=Mode.HANDS_OFF),
+    ):
+        assert actions.ReleaseElection in kinds(seen)
+
+
 def test_a_start_waits_for_the_database_and_for_free_space():
-    assert kinds(STARTING, log=None, database=STOPPED) == [actions.Wait]
+    assert kinds(STARTING, log=None, is_database_down=True) == [actions.Wait]
     assert kinds(STARTING, free_mib=1) == [actions.Wait, actions.RaiseAlarm]
 
 
@@ -288,7 +304,7 @@ def observations(**fixed: st.SearchStrategy) -> st.SearchStrategy:
     )
     fields = {
         "process": st.sampled_from(Process),
-        "database": st.sampled_from(Presence),
+        "is_database_down": st.booleans(),
         "status": STATUSES,
         "log": st.none() | logs,
         "peers": peers_at(SECOND, THIRD),
