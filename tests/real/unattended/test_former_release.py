@@ -11,17 +11,24 @@ from tests.e2e.renames import Renames
 from tests.e2e.unattended import list_differences, require_survival, wait_for_none
 from tests.faults.outages import cut_off
 from tests.real.packages import LATEST
-from tests.real.unattended.site import UnattendedLab, find_longest_pause, unattended_zone
+from tests.real.unattended.site import (
+    UnattendedLab,
+    asking_services,
+    find_longest_pause,
+    unattended_zone,
+)
 
 #: The last release without a supervisor.
 FORMER = "3c7e001e"
-SWITCHOVERS = 3
+SWITCHOVERS = 5
 
 
 def run_under_writes(lab: UnattendedLab, renames: Renames, command: str) -> None:
-    with renames.writing():
+    with renames.writing(), asking_services(lab) as answers:
         lab.onebaton(command, timeout_s=1200)
-    print(f"{command}: a pause of {find_longest_pause(renames.times):.2f} s")  # noqa: T201 - the figure
+    times = {"API": renames.times, **answers}
+    pauses = (f"{name} {find_longest_pause(one):.1f} s" for name, one in times.items())
+    print(f"{command}: {', '.join(pauses)}")  # noqa: T201 - the figure
     wait_for_none(lambda: list_differences(lab, lab.running(), renames))
 
 
