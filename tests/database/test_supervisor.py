@@ -2,10 +2,12 @@
 # ruff: noqa: S608 - statements of the tests' own
 
 from collections.abc import Iterator
+from contextlib import closing, suppress
 from itertools import count
 from pathlib import Path
 
 import pytest
+from tests.e2e.running import wait_until
 from tests.integration.mariadbd import LocalDatabase, mariadb_servers
 
 from onebaton.supervisor.database import NO_INDEX, Database, DatabaseError
@@ -84,12 +86,17 @@ def test_a_database_without_a_zone_is_not_taken_for_a_failure_of_mariadb(socket:
 
 
 def test_the_zones_lock_stops_other_readers_but_not_the_supervisors(socket: Path):
+    def can_read() -> bool:
+        with suppress(DatabaseError), closing(Database("held", str(socket))) as reader:
+            return bool(reader.read_state(0))
+        return False
+
     watcher, holder = with_log(socket, (1, 1), name="held"), Database("held", str(socket))
     before = watcher.read_state(0)
     holder.lock_zone()
+    wait_until("the lock", lambda: not can_read(), timeout_s=10)
     assert watcher.read_state(0) == before
-    with pytest.raises(DatabaseError):
-        Database("held", str(socket)).read_state(0)
+    as_onemonitord = "CREATE DATABASE IF NOT EXISTS held"
+    LocalDatabase(socket, "mysql", "node").change(as_onemonitord, what="starting", timeout_s=10)
     holder.close()
-    watcher.lock_zone()  # it would fail after a second
-    assert (holder.is_connected, watcher.is_connected) == (False, True)
+    wait_until("its end", can_read, timeout_s=10)

@@ -1,5 +1,6 @@
 """The supervisor's rules on the model: a few hundred seeds, and the faults that once broke them."""
 
+import re
 from dataclasses import replace
 
 import pytest
@@ -93,6 +94,14 @@ def test_a_slow_start_takes_one_attempt_and_no_election(has_grpc: bool, size: in
     outcome = play(schedule, ModelSupervisor)
     assert (outcome.violations, outcome.zone.has_kept_leader) == ([], True)
     assert not [text for _, text in outcome.zone.events if "Kill" in text]
+
+
+def test_a_start_that_has_ended_under_the_lock_is_repeated_once_without_it():
+    kills = [Fault(Kind.KILLED_ONED, at_s, 0, (1,)) for at_s in (0, 25)]
+    outcome = play(Schedule(1, 3, True, 0.3, kills, loading_s=40), ModelSupervisor)
+    names = [re.search(r": (Start|Hold|Kill)", text) for _, text in outcome.zone.events]
+    assert " ".join(one[1] for one in names if one) == "Start Hold Start Kill Start Hold"
+    assert (outcome.violations, outcome.zone.has_kept_leader) == ([], True)
 
 
 def test_a_sound_zone_has_no_action_and_no_problem():

@@ -171,6 +171,7 @@ class Observation:
     :param has_foreign_peers: the zone lists servers that cannot be called by HTTP and IPv4.
     :param unheard_s: since ``oned`` last accepted a call of Raft, or began to listen.
     :param has_heard: it has accepted one. Until then, its election timer has 15 s more.
+    :param has_ended_held: its previous start has ended under ``HoldElection``, without an API.
     :param unchallenged_s: since the filter last kept something from this leader.
     :param is_rejecting: the filter has just rejected a distrusted heartbeat.
     :param stalled_s: for how long the tail's first record has been waiting.
@@ -188,6 +189,7 @@ class Observation:
     has_foreign_peers: bool = False
     unheard_s: float = 0.0
     has_heard: bool = True
+    has_ended_held: bool = False
     unchallenged_s: float = math.inf
     is_rejecting: bool = False
     stalled_s: float = 0.0

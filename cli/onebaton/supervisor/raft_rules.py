@@ -250,7 +250,9 @@ def hold_election(seen: Observation) -> Iterator[Action]:
     node = seen.node
     is_starting = seen.is_member and node.process is Process.RUNNING and not seen.has_heard
     if not node.holds_election:
-        if is_starting and node.is_loading and not seen.is_listening and seen.log and seen.peers:
+        # If the lock itself has broken a start, the next one has to succeed without it.
+        may_hold = seen.log and seen.peers and not seen.has_ended_held
+        if is_starting and node.is_loading and not seen.is_listening and may_hold:
             yield actions.HoldElection(reason="its API is not open yet", after_s=LOADING_S)
     elif not is_starting or seen.unheard_s >= node.election_s:
         yield actions.ReleaseElection(reason="its start is over")

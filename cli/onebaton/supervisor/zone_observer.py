@@ -57,6 +57,7 @@ class ZoneObserver:
         #: A tail that is there at the first look may have been waiting for long.
         self._tail: tuple[int, float] | None = None
         self._down_at = -math.inf
+        self._is_held = self._has_ended_held = False
 
     def observe(self, node: Node, readings: Readings, now: float) -> Observation:
         log, own, times = readings.log, readings.own, self._times
@@ -71,6 +72,7 @@ class ZoneObserver:
             del times[name]
         if node.process is not Process.RUNNING or not is_listening:
             times[HEARD] = self._down_at = now
+        self._follow_hold(node, is_listening=is_listening)
         self._previous = seen = Observation(
             node,
             status=self._choose_own_status(own, log, now),
@@ -83,12 +85,19 @@ class ZoneObserver:
             has_foreign_peers=readings.has_foreign_peers,
             unheard_s=now - times.setdefault(HEARD, now),
             has_heard=times[HEARD] > self._down_at,
+            has_ended_held=self._has_ended_held,
             unchallenged_s=now - times[CHALLENGED],
             is_rejecting=now - times[REJECTED] < 3 * node.heartbeat_s,
             stalled_s=self._measure_stall(log, now),
             earlier_term=self._previous.term if self._previous is not None else 0,
         )
         return seen
+
+    def _follow_hold(self, node: Node, *, is_listening: bool) -> None:
+        if node.process is Process.RUNNING:
+            self._is_held = not is_listening if node.holds_election else self._is_held
+        elif self._previous is not None and self._previous.node.process is Process.RUNNING:
+            self._is_held, self._has_ended_held = False, self._is_held
 
     def _choose_own_status(self, own: ServerReading, log: Log | None, now: float) -> Status | None:
         """Only a candidate changes its role without a new term, so other answers do not age."""

@@ -53,6 +53,24 @@ def on_all(rounds: Rounds, act: Callable[[str], object]) -> None:
         list(threads.map(act, rounds.lab.running()))
 
 
+def test_a_slow_start_takes_one_attempt_and_no_election(rounds: Rounds):
+    """Each driver takes some seconds longer, so the API opens after the end of the warm-up."""
+    lab, follower = rounds.lab, rounds.list_servers()[1]
+
+    def start_slowly() -> None:
+        lab.sh(follower, f"sed -i '1a sleep 2' {OF_ALL_DRIVERS}; : > /var/log/one/oned.log")
+        lab.sh(follower, "systemctl kill --signal=KILL opennebula")
+        wait_until(
+            "its timer", lambda: TIMER_EXPIRED in lab.sh(follower, "cat /var/log/one/oned.log")
+        )
+        process = lab.sh(follower, MAIN_PID)
+        wait_for_none(lambda: list_unsound(lab, lab.running()))
+        assert lab.sh(follower, MAIN_PID) == process
+        lab.sh(follower, f"sed -i 2d {OF_ALL_DRIVERS}")
+
+    assert rounds.survive("a slow start", start_slowly)
+
+
 def test_a_write_that_mariadb_refuses_is_reported(rounds: Rounds):
     """Only a change of OpenNebula can prevent this loss."""
     lab, leader = rounds.lab, rounds.lab.leader()
@@ -110,24 +128,6 @@ def test_a_full_disk_and_a_stuck_driver(rounds: Rounds):
     lab = rounds.lab
     rounds.survive("a full disk", lambda: outages.fill_disk(lab, rounds.list_servers()[1], 10))
     rounds.survive("a stuck driver", lambda: outages.kill_oned_before_its_driver(lab, lab.leader()))
-
-
-def test_a_slow_start_takes_one_attempt_and_no_election(rounds: Rounds):
-    """Each driver takes some seconds longer, so the API opens after the end of the warm-up."""
-    lab, follower = rounds.lab, rounds.list_servers()[1]
-
-    def start_slowly() -> None:
-        lab.sh(follower, f"sed -i '1a sleep 2' {OF_ALL_DRIVERS}; : > /var/log/one/oned.log")
-        lab.sh(follower, "systemctl kill --signal=KILL opennebula")
-        wait_until(
-            "its timer", lambda: TIMER_EXPIRED in lab.sh(follower, "cat /var/log/one/oned.log")
-        )
-        process = lab.sh(follower, MAIN_PID)
-        wait_for_none(lambda: list_unsound(lab, lab.running()))
-        assert lab.sh(follower, MAIN_PID) == process
-        lab.sh(follower, f"sed -i 2d {OF_ALL_DRIVERS}")
-
-    assert rounds.survive("a slow start", start_slowly)
 
 
 @repeated
