@@ -23,7 +23,6 @@ class Database:
     :param holds_socket: systemd keeps the socket open during a crash, as in the image. ``oned``
         then waits, and repeats its statement.
     :ivar faults: how many of "down", "frozen", "locked" and "slow" are in force.
-    :ivar zone_lock: set when the lock on the zone's table ends.
     """
 
     def __init__(
@@ -34,7 +33,8 @@ class Database:
         self.log = [Record(term, 0, is_applied=True)]
         self.rows: set[int] = set()
         self.faults: Counter[str] = Counter(down=0, frozen=0, locked=0, slow=0)
-        self.zone_lock: Signal | None = None
+        self.is_zone_locked = False
+        self._zone_readers: list[Signal] = []
         self._waiting: list[Signal] = []
 
     @property
@@ -44,10 +44,15 @@ class Database:
             index -= 1
         return index
 
+    def await_zone(self) -> Thread:
+        while self.is_zone_locked:
+            self._zone_readers.append(unlocked := Signal())
+            yield unlocked
+
     def unlock_zone(self) -> None:
-        lock, self.zone_lock = self.zone_lock, None
-        if lock is not None:
-            lock.set()
+        readers, self._zone_readers, self.is_zone_locked = self._zone_readers, [], False
+        for signal in readers:
+            signal.set()
 
     def change(self, fault: str, by: int) -> None:
         self.faults[fault] += by

@@ -142,8 +142,7 @@ class Oned(Program):
                 yield (wait_s or BROADCAST_S) + self.dice.random() * TICK_S
 
     def _stand(self) -> Thread:
-        while self.database.zone_lock is not None:
-            yield self.database.zone_lock
+        yield from self.database.await_zone()
         # A server that cannot read its zone counts no servers, and so needs no vote.
         peers = self.node.peers if (yield from self.sql()) else []
         while self.role is Role.CANDIDATE:
@@ -321,6 +320,7 @@ class Oned(Program):
         return Answer(True, term)
 
     def answer_status(self) -> Thread:
+        yield from self.database.await_zone()  # for the caller's permissions
         last_index, last_term = yield from self._read_last()
         return Status(self.node.id, self.role, self.term, last_index, last_term)
 

@@ -2,7 +2,7 @@
 
 import math
 
-from tests.raft.clock import Clock, Program, Signal, Thread
+from tests.raft.clock import Clock, Program, Thread
 from tests.raft.network import Failure, Firewall, Verdict
 from tests.raft.oned import BROADCAST_S, ELECTION_S, Answer, Oned, Replicate, Vote
 from tests.raft.zone import Node
@@ -221,7 +221,7 @@ class ModelSupervisor:
             case actions.Postpone(term, leader_id):
                 self._call_own(lambda oned: oned.hear(term, leader_id))
             case actions.HoldElection() if not node.database.faults["locked"]:
-                node.database.zone_lock, self.holds_election = Signal(), True
+                node.database.is_zone_locked = self.holds_election = True
             case actions.ReleaseElection():
                 node.database.unlock_zone()
                 self.holds_election = False
