@@ -45,7 +45,7 @@ ROUND_S = 60.0
 OUTBID_S = 120.0
 #: A start waits this long for the others' answers, and for the node to hide its disks.
 ASKING_S, HIDING_S = 1.5, 60.0
-#: Most starts are over so soon after the first driver's. No election begins within 15 s.
+#: A start is held after it has loaded drivers for so long. No election begins within 15 s.
 LOADING_S = 5.0
 #: A server that has skipped a record leads this long before it yields.
 YIELD_S = 10.0
