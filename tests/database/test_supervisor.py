@@ -11,6 +11,7 @@ from tests.e2e.running import wait_until
 from tests.integration.mariadbd import LocalDatabase, mariadb_servers
 
 from onebaton.supervisor.database import NO_INDEX, Database, DatabaseError
+from onebaton.supervisor.election_lock import ElectionLock
 from onebaton.supervisor.model import Log
 
 pytestmark = pytest.mark.integration
@@ -91,12 +92,26 @@ def test_the_zones_lock_stops_other_readers_but_not_the_supervisors(socket: Path
             return bool(reader.read_state(0))
         return False
 
-    watcher, holder = with_log(socket, (1, 1), name="held"), Database("held", str(socket))
+    watcher, holder = with_log(socket, (1, 1), name="held"), ElectionLock("held", str(socket))
     before = watcher.read_state(0)
-    holder.lock_zone()
+    holder.hold()
     wait_until("the lock", lambda: not can_read(), timeout_s=10)
     assert watcher.read_state(0) == before
     as_onemonitord = "CREATE DATABASE IF NOT EXISTS held"
     LocalDatabase(socket, "mysql", "node").change(as_onemonitord, what="starting", timeout_s=10)
-    holder.close()
+    assert holder.check()
+    holder.release()
     wait_until("its end", can_read, timeout_s=10)
+
+
+def test_a_lock_whose_flush_has_failed_is_given_up(socket: Path):
+    with_log(socket, (1, 1), name="broken")
+    admin, holder = LocalDatabase(socket, "mysql", "node"), ElectionLock("broken", str(socket))
+    admin.change("SET GLOBAL lock_wait_timeout = 1", what="breaking", timeout_s=10)
+    try:
+        holder.hold()
+        wait_until("the flush's end", lambda: not holder.check(), timeout_s=10)
+        # It would fail while the lock's transaction is open.
+        admin.change("FLUSH TABLES broken.zone_pool", what="flushing", timeout_s=10)
+    finally:
+        admin.change("SET GLOBAL lock_wait_timeout = DEFAULT", what="mending", timeout_s=10)

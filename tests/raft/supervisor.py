@@ -98,7 +98,7 @@ class ModelSupervisor:
         self.node, self.clock, self.program = node, node.clock, Program(node.clock)
         if not isinstance(node.firewall, ModelFirewall):
             node.firewall = ModelFirewall(node.clock)
-        self.firewall, self.problem, self.holds_election = node.firewall, "", False
+        self.firewall, self.problem = node.firewall, ""
         self.readings = dict.fromkeys(node.zone.nodes, ServerReading())
         self._pinged: set[Node] = set()
         self.program.step(self._run())
@@ -184,7 +184,7 @@ class ModelSupervisor:
             self.firewall.filter,
             is_loading=node.oned is not None
             and not (node.oned.is_listening or node.oned.is_stopping),
-            holds_election=self.holds_election,
+            holds_election=node.database.is_zone_locked,
             has_led=self.firewall.has_led,
             has_any_address=node.has_vip,
             has_all_addresses=node.has_vip,
@@ -221,10 +221,9 @@ class ModelSupervisor:
             case actions.Postpone(term, leader_id):
                 self._call_own(lambda oned: oned.hear(term, leader_id))
             case actions.HoldElection() if not node.database.faults["locked"]:
-                node.database.is_zone_locked = self.holds_election = True
+                node.database.is_zone_locked = True
             case actions.ReleaseElection():
                 node.database.unlock_zone()
-                self.holds_election = False
             case actions.BeginTerm():
                 self._call_own(lambda oned: oned.answer_write(0))
             case actions.Reconnect(address):

@@ -27,7 +27,8 @@ def test_random_faults_lose_no_write_and_cause_no_harm(first: int):
 
 
 @pytest.mark.parametrize(
-    "seed", [629, 4865, 15481, 16861, 24348, 30402, 52045, 52197, 52769, 57411, 82947, 83814]
+    "seed",
+    [629, 4865, 15481, 16861, 24348, 30402, 33892, 52045, 52197, 52769, 57411, 82947, 83814],
 )
 def test_schedules_that_once_failed(seed: int):
     schedule = replace(Schedule.of(seed), loading_s=0.0)

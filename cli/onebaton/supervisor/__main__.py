@@ -52,7 +52,7 @@ def _supervise(settings: Settings) -> None:
         time.sleep(TICK_S)
     observer.close()
     machine.database.close()
-    machine.zone_lock.close()
+    machine.election_lock.release()
 
 
 def _take(machine: Machine, action: actions.Action) -> None:

@@ -6,7 +6,6 @@ from xml.etree import ElementTree
 
 import pymysql
 
-from onebaton.supervisor import programs
 from onebaton.supervisor.model import Log
 
 SOCKET = "/run/mysqld/mysqld.sock"
@@ -46,12 +45,7 @@ class Database:
     def __init__(self, name: str, socket: str = SOCKET) -> None:
         self._name, self._socket = name, socket
         self._connection: pymysql.Connection[Any] | None = None
-        self._flushing: programs.Child | None = None
         self._zone = ""
-
-    @property
-    def is_connected(self) -> bool:
-        return self._connection is not None
 
     def read_state(self, zone_id: int) -> tuple[Log, dict[int, str]]:
         """The log, and the endpoint of each server by its id."""
@@ -75,23 +69,12 @@ class Database:
         body = f"<TEMPLATE><TERM>{term:d}</TERM><VOTEDFOR>{voted_for:d}</VOTEDFOR></TEMPLATE>"
         self._run("UPDATE system_attributes SET body = %s WHERE name = 'RAFT_STATE'", body)
 
-    def lock_zone(self) -> None:
-        """Nobody else can read the zone's servers until this connection ends.
-
-        Readers wait behind the flush, and that waits for this transaction. ``LOCK TABLES`` would
-        also block the ``CREATE DATABASE`` of ``onemonitord``, and so the start of ``oned``.
-        """
+    def keep_zone_open(self) -> None:
+        """The zone's table cannot be flushed until this connection ends."""
         self._run("START TRANSACTION")
         self._run("SELECT oid FROM zone_pool")
-        client = "mariadb", "--no-defaults", "--user=root", f"--socket={self._socket}"
-        flush = "--execute=FLUSH LOCAL TABLES zone_pool"
-        self._flushing = programs.start(*client, f"--database={self._name}", flush)
 
     def close(self) -> None:
-        flushing, self._flushing = self._flushing, None
-        if flushing is not None:
-            flushing.kill()  # it could go on to wait for a dump
-            flushing.wait()
         connection, self._connection = self._connection, None
         if connection is not None and connection.open:
             connection.close()

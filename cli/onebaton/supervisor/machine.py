@@ -8,6 +8,7 @@ from pathlib import Path
 
 from onebaton.supervisor import actions, api, programs
 from onebaton.supervisor.database import Database
+from onebaton.supervisor.election_lock import ElectionLock
 from onebaton.supervisor.firewall import Firewall
 from onebaton.supervisor.settings import GATE, HIDING_SCRIPT, PROBLEM, YIELDED, Settings
 from onebaton.supervisor.units import HOOK_MANAGER, ONED, is_at_gate, read_units
@@ -20,7 +21,8 @@ UPLOADS = "/var/tmp"  # noqa: S108 - only measured
 class Machine:
     def __init__(self, settings: Settings) -> None:
         self.settings, self.firewall = settings, Firewall(settings)
-        self.database, self.zone_lock = Database(settings.database), Database(settings.database)
+        self.database = Database(settings.database)
+        self.election_lock = ElectionLock(settings.database)
         self._hiding: programs.Child | None = None
         self._announcing: list[programs.Child] = []
 
@@ -46,9 +48,9 @@ class Machine:
             case actions.Postpone(term, leader_id):
                 api.restart_election_timer(self.settings.port, term, leader_id)
             case actions.HoldElection():
-                self.zone_lock.lock_zone()
+                self.election_lock.hold()
             case actions.ReleaseElection():
-                self.zone_lock.close()
+                self.election_lock.release()
             case actions.BeginTerm():
                 api.write_empty_record(self.settings.port)
             case actions.Reconnect(address):

@@ -82,7 +82,7 @@ class Observer:
             firewall.filter,
             firewall.error,
             is_loading=self._units.is_loading(),
-            holds_election=self._machine.zone_lock.is_connected,
+            holds_election=self._machine.election_lock.check(),
             has_led=has_led,
             has_failed_update=self._oned_log.has_failed_update(has_led=has_led),
             free_mib=_read_free_mib(),

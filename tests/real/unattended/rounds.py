@@ -13,7 +13,7 @@ from tests.raft.faults import Fault
 from tests.raft.schedules import Schedule, play
 from tests.raft.supervisor import ModelSupervisor
 from tests.real.lab import LOGS
-from tests.real.unattended.site import UnattendedLab, asking_services, find_longest_pause
+from tests.real.unattended.site import UnattendedLab, asking_services, find_longest_pauses
 
 #: All servers and services are back so soon after the end of a fault.
 BACK_S = 120.0
@@ -43,10 +43,7 @@ class Rounds:
         with asking_services(lab) as answers:
             back_s = require_survival(lab, self.renames, fault, within_s=BACK_S)
         is_kept = (lab.leader(), lab.raft(leader)["TERM"]) == (leader, term)
-        times = {"API": self.renames.times, **answers}
-        figures = {name: find_longest_pause(one) for name, one in times.items()} | {
-            "all back": back_s
-        }
+        figures = find_longest_pauses(API=self.renames.times, **answers) | {"all back": back_s}
         group = "same leader" if is_kept else "new leader"
         self.note(
             f"  {group}: " + ", ".join(f"{name} {one:.1f} s" for name, one in figures.items())

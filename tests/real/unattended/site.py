@@ -70,8 +70,11 @@ def unattended_zone(version: str, logs: str, size: int = 3) -> Iterator[Unattend
                 lab.prepare(version=version)
 
 
-def find_longest_pause(times: Sequence[float]) -> float:
-    return max(later - earlier for earlier, later in itertools.pairwise(sorted(times)))
+def find_longest_pauses(**answers: Sequence[float]) -> dict[str, float]:
+    return {
+        name: max(later - earlier for earlier, later in itertools.pairwise(sorted(times)))
+        for name, times in answers.items()
+    }
 
 
 @contextlib.contextmanager

@@ -14,7 +14,7 @@ from tests.real.packages import LATEST
 from tests.real.unattended.site import (
     UnattendedLab,
     asking_services,
-    find_longest_pause,
+    find_longest_pauses,
     unattended_zone,
 )
 
@@ -26,9 +26,8 @@ SWITCHOVERS = 5
 def run_under_writes(lab: UnattendedLab, renames: Renames, command: str) -> None:
     with renames.writing(), asking_services(lab) as answers:
         lab.onebaton(command, timeout_s=1200)
-    times = {"API": renames.times, **answers}
-    pauses = (f"{name} {find_longest_pause(one):.1f} s" for name, one in times.items())
-    print(f"{command}: {', '.join(pauses)}")  # noqa: T201 - the figure
+    pauses = find_longest_pauses(API=renames.times, **answers)
+    print(command, *(f"{name} {one:.1f} s" for name, one in pauses.items()), sep=", ")  # noqa: T201 - the figure
     wait_for_none(lambda: list_differences(lab, lab.running(), renames))
 
 
