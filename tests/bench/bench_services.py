@@ -6,6 +6,7 @@ and hooks count the changes of a VM's state. Fails if a write is lost, or the pr
 a target. With ``KEEP_LAB=1``, a later run continues at the step that failed.
 
     python -m tests.bench.bench_services --baseline bf46c29e --long
+    python -m tests.bench.bench_services --baseline 040cb993 --without-roll
     python -m tests.bench.bench_services --single
 """
 
@@ -34,20 +35,20 @@ LATER_S = 2.0
 ROLLBACK_RATIO = 2.0
 
 
-def list_steps(size: int, *, is_long: bool) -> list[str]:
+def list_steps(size: int, *, is_long: bool, has_roll: bool) -> list[str]:
     """Methods of ``Journey``."""
     steps = ["adopt", "send_image", "cut_over"]
     if size > 1:
-        steps += ["fetch", "roll", "switch_over"]
+        steps += ["fetch", "roll", "switch_over"] if has_roll else ["fetch", "switch_over"]
         if is_long:
             steps += ["switch_over_often", "crash"]
     return [*steps, "roll_back", "check_disks", "abort"]
 
 
-def travel(commit: str, packages: Packages, size: int, *, is_long: bool) -> dict[str, Figures]:
+def travel(commit: str, packages: Packages, size: int, steps: list[str]) -> dict[str, Figures]:
     """Take a new cloud through the journey; returns the figures of each step."""
     logs = LOGS / f"bench_services-{size}" / commit.replace(" ", "-")
-    file, steps = logs / "figures.json", list_steps(size, is_long=is_long)
+    file = logs / "figures.json"
     if not file.exists():
         remove_hand_built(NAME)  # another commit's kept lab
     with open_estate(partial(build_service_site, size=size), packages, logs, ServiceEstate) as made:
@@ -88,13 +89,17 @@ def main() -> int:
         "--long", action="store_true", help="with nine more switchovers, and a crash"
     )
     parser.add_argument("--single", action="store_true", help="one front-end with SQLite")
+    parser.add_argument(
+        "--without-roll", action="store_true", help="its six nodes overload 2 cores"
+    )
     options = parser.parse_args()
     size = 1 if options.single else 3
     if (packages := find_packages_or_skip()) is None:
         return 0
-    misses = [*find_misses(travel(CURRENT, packages, size, is_long=options.long), size)]
+    steps = partial(list_steps, size, has_roll=not options.without_roll)
+    misses = [*find_misses(travel(CURRENT, packages, size, steps(is_long=options.long)), size)]
     if options.baseline:
-        travel(options.baseline, packages, size, is_long=False)
+        travel(options.baseline, packages, size, steps(is_long=False))
     say("\n".join(f"missed: {miss}" for miss in misses) or "all targets are met")
     return 1 if misses else 0
 
