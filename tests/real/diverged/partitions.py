@@ -14,7 +14,7 @@ from tests.e2e.unattended import list_differences, wait_for_none
 from tests.faults.diverged import find_marked
 from tests.faults.faults import partition
 from tests.real.administrator import FAILED, REFUSED
-from tests.real.unattended.site import find_longest_pause
+from tests.real.unattended.site import find_longest_pauses
 
 from onebaton.errors import OnebatonError
 from onebaton.model.secret import Secret
@@ -113,7 +113,7 @@ class DivergingZone:
         terms = [self.lab.raft(address)["TERM"] for address in self.servers]
         with self.renames.writing():
             self.onebaton("recover", *options)
-        pause_s = find_longest_pause(self.renames.times)
+        pause_s = find_longest_pauses(API=self.renames.times)["API"]
         print(f"longest pause of the writes: {pause_s:.1f} s")  # noqa: T201 - for a human to judge
         assert [self.lab.raft(address)["TERM"] for address in self.servers] == terms
         self.require_equal()
