@@ -28,12 +28,17 @@ def test_random_faults_lose_no_write_and_cause_no_harm(first: int):
 
 @pytest.mark.parametrize(
     "seed",
-    [629, 4865, 15481, 16861, 24348, 30402, 33892, 52045, 52197, 52769, 57411, 82947, 83814],
+    [629, 4865, 15481, 16861, 24348, 30402, 52045, 52197, 52769, 57411, 82947, 83814],
 )
 def test_schedules_that_once_failed(seed: int):
     schedule = replace(Schedule.of(seed), loading_s=0.0)
     assert judge(schedule, ModelSupervisor).violations == []
     assert [play(schedule, ModelSupervisor, timing).violations for timing in range(5)] == [[]] * 5
+
+
+@pytest.mark.parametrize("seed", [5334, 33892])
+def test_a_held_start_is_postponed_only_after_its_warm_up(seed: int):
+    assert judge(Schedule.of(seed), ModelSupervisor).violations == []
 
 
 @each_protocol

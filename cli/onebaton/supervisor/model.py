@@ -170,7 +170,8 @@ class Observation:
     :param peers: empty if they are unknown, or if the zone does not list this server.
     :param has_foreign_peers: the zone lists servers that cannot be called by HTTP and IPv4.
     :param unheard_s: since ``oned`` last accepted a call of Raft, or began to listen.
-    :param has_heard: it has accepted one. Until then, its election timer has 15 s more.
+    :param has_heard: it has accepted one.
+    :param is_warming_up: its election timer still has 15 s more, which a postponement would end.
     :param has_ended_held: its previous start has ended under ``HoldElection``, without an API.
     :param unchallenged_s: since the filter last kept something from this leader.
     :param is_rejecting: the filter has just rejected a distrusted heartbeat.
@@ -188,6 +189,7 @@ class Observation:
     peers: tuple[Peer, ...] = ()
     has_foreign_peers: bool = False
     unheard_s: float = 0.0
+    is_warming_up: bool = False
     has_heard: bool = True
     has_ended_held: bool = False
     unchallenged_s: float = math.inf

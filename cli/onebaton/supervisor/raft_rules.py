@@ -170,8 +170,7 @@ def _tend_follower(seen: Observation) -> Iterator[Action]:
         # Calls that wait together are answered in no order: it could accept a record, and vote for
         # a candidate that lacks it. Each of them would also keep one of oned's few connections.
         yield actions.Close(reason="it waits for its database")
-        # The lock blocks it too. A postponement would then end its first 15 s without an election.
-        if not seen.node.holds_election:
+        if not seen.is_warming_up:
             yield actions.Postpone(seen.term, -1, reason="it waits for its database")
     elif seen.is_rejecting and seen.unheard_s >= seen.quiet_s:
         leaders = (one.server_id for one in seen.statuses if one.role is Role.LEADER)

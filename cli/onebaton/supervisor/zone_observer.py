@@ -20,6 +20,8 @@ from onebaton.supervisor.model import (
 HEARD, CHALLENGED, REJECTED = "heard", "challenged", "rejected"
 #: ``oned`` tells its status sooner than this, unless it waits for its database.
 BLOCKED_S = 0.75
+#: ``oned`` adds this to its first election timeout, which runs while it loads its drivers.
+WARM_UP_S = 15.0
 
 
 class ServerReading(NamedTuple):
@@ -57,6 +59,7 @@ class ZoneObserver:
         #: A tail that is there at the first look may have been waiting for long.
         self._tail: tuple[int, float] | None = None
         self._down_at = -math.inf
+        self._warm_until: float | None = None
         self._is_held = self._has_ended_held = False
 
     def observe(self, node: Node, readings: Readings, now: float) -> Observation:
@@ -73,6 +76,7 @@ class ZoneObserver:
         if node.process is not Process.RUNNING or not is_listening:
             times[HEARD] = self._down_at = now
         self._follow_hold(node, is_listening=is_listening)
+        has_heard = times.setdefault(HEARD, now) > self._down_at
         self._previous = seen = Observation(
             node,
             status=self._choose_own_status(own, log, now),
@@ -83,8 +87,9 @@ class ZoneObserver:
             is_database_down=readings.is_database_down,
             peers=tuple(self._observe_peer(node, *one, now) for one in readings.peers.items()),
             has_foreign_peers=readings.has_foreign_peers,
-            unheard_s=now - times.setdefault(HEARD, now),
-            has_heard=times[HEARD] > self._down_at,
+            unheard_s=now - times[HEARD],
+            has_heard=has_heard,
+            is_warming_up=self._follow_warm_up(node, now) and not has_heard,
             has_ended_held=self._has_ended_held,
             unchallenged_s=now - times[CHALLENGED],
             is_rejecting=now - times[REJECTED] < 3 * node.heartbeat_s,
@@ -98,6 +103,13 @@ class ZoneObserver:
             self._is_held = not is_listening if node.holds_election else self._is_held
         elif self._previous is not None and self._previous.node.process is Process.RUNNING:
             self._is_held, self._has_ended_held = False, self._is_held
+
+    def _follow_warm_up(self, node: Node, now: float) -> bool:
+        if node.process is not Process.RUNNING:
+            self._warm_until = None
+        elif node.is_loading and self._warm_until is None:
+            self._warm_until = now + WARM_UP_S
+        return self._warm_until is not None and now < self._warm_until
 
     def _choose_own_status(self, own: ServerReading, log: Log | None, now: float) -> Status | None:
         """Only a candidate changes its role without a new term, so other answers do not age."""
