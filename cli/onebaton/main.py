@@ -82,7 +82,8 @@ def run() -> NoReturn:
     # SIGTERM and SIGHUP (a cancelled pipeline, a closed terminal) end a run as ^C does: every
     # "finally" is carried out, so that no child process is left behind.
     for sign in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(sign, signal.default_int_handler)
+        if signal.getsignal(sign) is not signal.SIG_IGN:  # as under nohup
+            signal.signal(sign, signal.default_int_handler)
     # Plain `su` keeps the PATH of an ordinary user, but podman and mmdebstrap need root's tools.
     path = os.environ.get("PATH", os.defpath).split(os.pathsep)
     os.environ["PATH"] = os.pathsep.join(dict.fromkeys([*path, *ADMINISTRATION_TOOLS]))
