@@ -1,6 +1,7 @@
 """Servers whose data differ, while clients write: found, never copied from, and repaired."""
 
 import itertools
+import json
 from functools import partial
 
 import pytest
@@ -117,6 +118,9 @@ def test_status_doubts_a_marked_server_until_the_mark_is_cleared(zone, command, 
     zone.run("status")
     assert "2 of 3 servers healthy" in zone.out
     assert "onebaton recover" in " ".join(zone.out.split())
+    zone.run("status", "--json")
+    (problem,) = json.loads(zone.out)["problems"]
+    assert problem.startswith(f"{FOLLOWER}: it may have skipped log record")
     assert zone.run(command) == 0, zone.out + zone.err
     zone.run("status")
     assert f"{2 + is_cleared} of 3 servers healthy" in zone.out

@@ -1,10 +1,8 @@
 """Views of a zone and its clones, and the effect of an abort on its machines."""
 
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, field
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import asdict, dataclass
 from types import MappingProxyType
-
-from pydantic.json_schema import SkipJsonSchema
 
 from onebaton.backup.backup import LatestBackup
 from onebaton.clone.clone import Clone
@@ -12,7 +10,6 @@ from onebaton.cutover.finalize import kept_generation
 from onebaton.model.cutover import CutoverState
 from onebaton.model.facts import PremigrationStage
 from onebaton.model.federation import FederatedZone
-from onebaton.model.fields import NOT_IN_JSON
 from onebaton.model.image import short_name
 from onebaton.model.node import ClonePhase, Node
 from onebaton.model.world import Health, Member, World
@@ -72,7 +69,7 @@ class StatusView:
     """The zone and its nodes at one moment.
 
     :param vip_holders: there should be exactly one.
-    :param unexamined: machines that ``problems`` reports as unreachable over ssh.
+    :param problems: all that is wrong. It is empty only if every server is healthy.
     """
 
     zone_id: int
@@ -89,7 +86,6 @@ class StatusView:
     federation: tuple[FederatedZone, ...] = ()
     operations: tuple[OperationRow, ...] = ()
     supervisor_actions: tuple[ActionRow, ...] = ()
-    unexamined: SkipJsonSchema[tuple[str, ...]] = field(default=(), metadata=NOT_IN_JSON)
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,6 +144,8 @@ def status_view(
     :param revoked: why images were revoked, by digest.
     :param itself: the zone's own record as a clone, if it is one.
     """
+    members = tuple(map(_member_row, world.members))
+    unexamined = {member.host.name for member in world.members if member.facts is None}
     ids = {member.host.name: member.server.id for member in world.members}
     nodes = (
         NodeRow(
@@ -186,12 +184,11 @@ def status_view(
         vip_holders=world.vip_holders,
         leader=world.leader.server.name if world.leader is not None else None,
         observed_at=observed_at,
-        members=tuple(map(_member_row, world.members)),
+        members=members,
         nodes=tuple(nodes),
-        problems=tuple(_problems(world, revoked)),
+        problems=(*_problems(world, revoked), *_member_problems(members, unexamined)),
         notes=tuple(notes),
         supervisor_actions=list_actions(world, observed_at),
-        unexamined=tuple(member.host.name for member in world.members if member.facts is None),
     )
 
 
@@ -275,6 +272,14 @@ def _leader_problems(world: World) -> Iterator[str]:
         yield "no server leads"
     elif len(leaders) > 1:
         yield f"more than one server leads: {', '.join(leaders)}"
+
+
+def _member_problems(members: Sequence[MemberRow], unexamined: Collection[str]) -> Iterator[str]:
+    """A machine that answers neither ssh nor the API is among the zone's problems already."""
+    for row in members:
+        is_reported = row.state is None and row.name in unexamined
+        if (row.problem or row.health != Health.HEALTHY.value) and not is_reported:
+            yield f"{row.name}: {row.problem or row.health}"
 
 
 def _problems(world: World, revoked: Mapping[str, str]) -> Iterator[str]:

@@ -153,20 +153,15 @@ def _parts(what: Shown, *, verbose: bool) -> Parts:  # noqa: PLR0911, PLR0912 - 
 
 def _status(view: StatusView) -> Parts:
     healthy = [row for row in view.members if row.health == Health.HEALTHY.value]
-    is_whole = len(healthy) == len(view.members) and not view.problems
     # A machine that could not be examined may hold it.
     is_unheld = all(row.holds_vip is False for row in view.members)
     yield Line(
         f"zone {view.zone_name}: {len(healthy)} of {len(view.members)} servers healthy, "
         f"{view.leader or 'no server'} leads, VIP {view.vip.partition('/')[0]} on "
         f"{', '.join(view.vip_holders) or ('no machine' if is_unheld else 'no reachable machine')}",
-        "bold green" if is_whole else "bold",
+        "bold" if view.problems else "bold green",
     )
     yield from as_lines(view.problems, "red")
-    for member in view.members:
-        is_reported = member.state is None and member.name in view.unexamined
-        if member.problem and not is_reported:
-            yield Line(f"{member.name}: {member.problem}", "yellow")
     heads = ("id", "server", "address", "state", "health", "lag", "version", "image", "VIP")
     rows = []
     for row in view.members:

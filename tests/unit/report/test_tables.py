@@ -71,7 +71,7 @@ STATUS = StatusView(
         NodeRow("lab-a-1", "10.0.0.11", "running", "a", "lab:6.10.0", 0),
         NodeRow("lab-b-1", "10.0.0.21", "stopped", "b", "lab:6.10.5", None),
     ),
-    ("2 of 3 servers make no quorum",),
+    ("2 of 3 servers make no quorum", "n2: does not answer [timed out]"),
 )
 
 
