@@ -134,7 +134,7 @@ def held_stand_by(lab: Lab) -> float:
         lab.onebaton("rollout", *LOSS, "--cut", "stand-by", timeout_s=LONG_S)
 
     gap = gap_during(lab, roll_out)
-    lab.onebaton("rollback", "--yes", "--discard-writes", "--accept-loss", "vm_pool", timeout_s=600)
+    lab.onebaton("rollback", "--yes", "--discard-writes", timeout_s=600)
     return gap
 
 

@@ -79,7 +79,7 @@ def take_turn(administrator: Administrator, limits: dict[str, float]) -> dict[st
 
 
 def go_back(administrator: Administrator) -> None:
-    administrator.onebaton("rollback", "--yes", "--accept-loss", "vm_pool")
+    administrator.onebaton("rollback", "--yes")
     wait_whole(administrator.estate, HAND_BUILT, timeout_s=300)
     administrator.onebaton("abort", "--yes")
 

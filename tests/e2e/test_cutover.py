@@ -24,8 +24,6 @@ CHANGES, REFUSED = 3, 4
 #: What the migrator to 7.0 drops: documents that are not OneFlow's.
 LOST = "document_pool"
 ACCEPTED = ("--accept-loss", LOST)
-#: For a rollback: clients make, change and delete virtual machines all the time.
-MACHINES_TOO = ("--accept-loss", "vm_pool")
 FOREIGN_DOCUMENTS = 5
 #: The stand-in's migrator, and what makes each row's new form depend on the others of its table.
 MIGRATOR = "/usr/lib/one/onecli/migration.py"
@@ -147,13 +145,10 @@ def test_a_migrator_that_numbers_rows_is_found_out_and_the_offline_migration_is_
 def test_discarding_the_writes_lists_what_would_be_lost(cut: Lab):
     cut.call(cut.vip, "one.template.allocate", 'NAME="after-the-cut"')
     # Clients have made machines since the cut, of which the old generation knows nothing.
-    asked = run(cut.command("rollback", "--discard-writes", "--yes"))
-    asked.show("rollback, changed machines not accepted")
-    assert asked.status == REFUSED
-    assert "was created since the cut" in asked.err
-    asked = run(cut.command("rollback", "--discard-writes", *MACHINES_TOO))
+    asked = run(cut.command("rollback", "--discard-writes"))
     asked.show("rollback, nobody there to ask")
     assert asked.status == 2
+    assert "was created since the cut" in asked.err
     assert "after-the-cut" in asked.err
 
 

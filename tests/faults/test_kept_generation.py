@@ -98,7 +98,7 @@ def test_no_rollback_to_an_old_leader_that_was_changed(kept: Trial, change, text
 
 def test_no_rollback_while_the_new_leader_cannot_be_stopped(kept: Trial):
     with ssh_black_holed(kept.lab, kept.new(1)):
-        command = kept.lab.command("rollback", "--yes", "--accept-loss", "vm_pool")
+        command = kept.lab.command("rollback", "--yes", "--discard-writes")
         told(run(command), REFUSED, "cannot be reached and may serve the new zone")
     wait_whole(kept.lab, "b")
 

@@ -99,7 +99,8 @@ def test_cut_the_slave_over(federation: Federation):
 def test_roll_the_slave_back(federation: Federation, packages: Packages):
     slave = federation.slave
     with federation.under_writes(slave, "rollback"):
-        assert "user_pool" not in slave.onebaton("rollback", "--yes").err, "users are not lost"
+        lost = slave.onebaton("rollback", "--yes", "--discard-writes").err
+        assert "user_pool" not in lost, "users are not lost"
     slave.zone.forget_rolled_back_writes()
     slave.zone.verify("a", packages.roll_target, led_by=["b", "a"])
 

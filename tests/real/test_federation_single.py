@@ -78,7 +78,7 @@ def test_cut_the_slave_over_and_roll_it_back(federation: Federation):
     slave = federation.slave
     cut_over(federation, slave)
     with federation.under_writes(slave, "rollback to the single front-end"):
-        lost = slave.onebaton("rollback", "--yes").err
+        lost = slave.onebaton("rollback", "--yes", "--discard-writes").err
     assert "document_pool" in lost
     assert "user_pool" not in lost
     slave.zone.forget_rolled_back_writes()

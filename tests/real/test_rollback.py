@@ -37,7 +37,6 @@ KILLED_AT = (
     "old leader released: ",
 )
 DISCARD = ("rollback", "--yes", "--discard-writes")
-ACCEPT = ("--accept-loss", "vm_pool")
 
 
 @pytest.fixture(scope="module", params=["three", "single"])
@@ -145,7 +144,8 @@ def test_discarded_writes_are_safe(
     operations.terminate(site, gone).require_completed(site)
     time.sleep(STARTING_S)
 
-    refusal = " ".join(administrator.onebaton(*DISCARD, status=REFUSED).err.split())
+    # Without --yes and a terminal, it lists the losses and stops.
+    refusal = " ".join(administrator.onebaton("rollback", "--discard-writes", status=2).err.split())
     names = (
         *(f"VM {vm} (" for vm in (holder, gone, unknown)),
         f"image {disk} (",
@@ -154,7 +154,7 @@ def test_discarded_writes_are_safe(
     assert [name for name in (*names, address) if name not in refusal] == []
     for node in estate.addresses("a") if is_damaged else ():
         estate.sh(node, "mariadb opennebula -e 'RENAME TABLE pool_control TO damaged'")
-    notes = "\n".join(json.loads(administrator.onebaton(*DISCARD, *ACCEPT, "--json").out)["notes"])
+    notes = "\n".join(json.loads(administrator.onebaton(*DISCARD, "--json").out)["notes"])
     zone.writes.clear()
     require_old_serving(zone)
 

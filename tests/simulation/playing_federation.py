@@ -107,7 +107,12 @@ def _cut_over(schedule: Schedule, role: str, dice: random.Random, tell) -> Outco
     if role == "slave" and dice.random() < 0.5:
         cutover.accept_loss(cluster)
         # A rollback that fails in its last check names this other command.
-        complete(lambda tool: tool.rollback() if cluster.cutover_note.record else tool.verify(), 30)
+        complete(
+            lambda tool: (
+                tool.rollback(discard=True) if cluster.cutover_note.record else tool.verify()
+            ),
+            30,
+        )
         cutover.assert_served_by_the_old(cluster)
         other.assert_in_sync()
         outcome.end = "cut over and rolled back"

@@ -40,7 +40,7 @@ def kept(store: MemoryStore) -> list[str]:
     return [key for key in store.keys("reports/") if key.endswith(".json")]
 
 
-def test_discarding_is_refused_until_changed_machines_are_accepted(tmp_path, store, capsys):
+def test_discarding_names_the_changed_machines_before_it_asks(tmp_path, store, capsys):
     file = make_folder(tmp_path / "z")
     goal = goal_of()
     cluster = zone_to_cut(goal)
@@ -56,26 +56,20 @@ def test_discarding_is_refused_until_changed_machines_are_accepted(tmp_path, sto
     Tool(cluster, goal).roll()
     words = ["rollback", "--discard-writes", "-c", str(file)]
     with wired(cluster, store):
-        # Nothing new is asked where no machine changed.
-        assert main(words) == 2
-        assert "--yes" in capsys.readouterr().err
         machine(2, "vm2 ACTIVE h2")
         machine(3, "")
         machine(4, "vm4 POWEROFF h1")
         machine(5, "vm5 ACTIVE h3")
         cluster.clock.sleep(1.0)
-        assert main([*words, "--yes"]) == 4
+        assert main(words) == 2
         said = capsys.readouterr().err
-        for line in (
-            *(f"VM {number} " for number in (2, 3, 4, 5)),
-            f"onebaton rollback --discard-writes --config {file} --accept-loss vm_pool",
-        ):
+        for line in (*(f"VM {number} " for number in (2, 3, 4, 5)), "--yes"):
             assert line in said
         assert "VM 1 " not in said
         assert cluster.leader is not None
         assert cluster.leader.machine == "z-b1"
         accept_loss(cluster)
-        assert main([*words, "--yes", "--accept-loss", "vm_pool"]) == 0
+        assert main([*words, "--yes"]) == 0
         assert "VM 5 " in capsys.readouterr().out
     cluster.traffic = True
     assert_served_by_the_old(cluster)

@@ -180,7 +180,8 @@ def test_the_master_is_not_rolled_back_behind_its_slave():
 
 def test_a_slave_is_rolled_back_and_keeps_all_shared_writes():
     cluster, other = cut_over("slave")
-    Tool(cluster, CUT).rollback()
+    assert blockers(Tool(cluster, CUT).rollback) == ["federation"]
+    Tool(cluster, CUT).rollback(discard=True)
     cutover.assert_served_by_the_old(cluster)
     other.assert_in_sync()
     assert "z-a1" in other.database.tables[ZONE_POOL][ZONE]
@@ -191,7 +192,7 @@ def test_a_slave_that_is_called_by_grpc_is_not_rolled_back_to_a_release_without_
     other.grpc, other.version = "10.0.0.100:2634", "7.4.0"
     assert blockers(Tool(cluster, CUT).rollback) == ["called-by-grpc"]
     other.version = "6.10.0"
-    Tool(cluster, CUT).rollback()
+    Tool(cluster, CUT).rollback(discard=True)
     cutover.assert_served_by_the_old(cluster)
 
 
@@ -199,7 +200,7 @@ def test_old_servers_that_replay_the_new_lists_are_found_out(monkeypatch):
     cluster, _ = cut_over("slave")
     monkeypatch.setattr(OtherMaster, "withdraw_servers", lambda *_, **__: None)
     with pytest.raises(DangerError):
-        Tool(cluster, CUT).rollback()
+        Tool(cluster, CUT).rollback(discard=True)
 
 
 def with_new_vip(role: str, single: Single):
@@ -237,7 +238,7 @@ def test_a_slave_is_rolled_back_to_its_single_front_end():
     other.calls = OWN
     Tool(cluster, Single().goal).roll()
     cutover.accept_loss(cluster, Single().old)
-    Tool(cluster, Single().goal).rollback()
+    Tool(cluster, Single().goal).rollback(discard=True)
     Single().assert_served_by_the_old(cluster)
     other.assert_in_sync()
 

@@ -18,9 +18,8 @@ from tests.fakes.simulated.cutover import (
 )
 from tests.fakes.simulated.tool import Tool
 
-from onebaton.errors import OnebatonError, StepFailedError, UnavailableError
+from onebaton.errors import OnebatonError, RefusedError, StepFailedError, UnavailableError
 from onebaton.model.cutover import CutoverPhase
-from onebaton.model.losses import AcceptedLosses
 
 
 def test_discarding_brings_the_old_generation_back_without_the_newer_writes() -> None:
@@ -100,9 +99,8 @@ def test_a_new_leader_that_nobody_reaches_is_not_joined_by_the_old_ones() -> Non
     cluster = zone(goal)
     Tool(cluster, goal).roll()
     cluster.machines["z-b1"].reachable = False
-    accepting = replace(goal, cut=replace(goal.cut, accepted=AcceptedLosses.parse({"vm_pool"})))
     with pytest.raises(OnebatonError, match="cannot be reached and may serve"):
-        Tool(cluster, accepting).rollback()
+        Tool(cluster, goal).rollback(discard=True)
     assert not {"z-a1", "z-a2", "z-a3"} & cluster.raft.oneds.keys()
 
 
@@ -203,5 +201,8 @@ def test_a_rollback_that_an_earlier_version_began_is_finished(moment) -> None:
     accept_loss(cluster)
     assert let_die(cluster, partial(Tool(cluster, goal).rollback, discard=True), moment)
     cluster.cutover_note.save(replace(cluster.cutover_note.record, rollback=None))
-    Tool(cluster, goal).rollback()
+    if is_serving := moment == "before freeze z-b1":
+        with pytest.raises(RefusedError, match="would discard the writes"):
+            Tool(cluster, goal).rollback()
+    Tool(cluster, goal).rollback(discard=is_serving)
     assert_served_by_the_old(cluster)

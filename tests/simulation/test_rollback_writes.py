@@ -251,14 +251,16 @@ def test_an_old_server_with_writes_of_its_own_is_not_overwritten(cluster):
 
 
 @pytest.mark.parametrize("is_general", [False, True])
-def test_where_writes_cannot_be_kept_the_earlier_command_line_discards_them(cluster, is_general):
+def test_where_writes_cannot_be_kept_only_discard_writes_discards_them(cluster, is_general):
     write_vm(cluster, "running" if is_general else UNSUPPORTED)
     cluster.reversal.general = [unknown_releases("7.6.0", "6.10.0")] * is_general
     accept_loss(cluster)
-    with pytest.raises(RefusedError) as refusal:
-        Tool(cluster, GOAL).rollback()
-    assert any("VM 7" in line for line in refusal.value.details)
-    Tool(cluster, ACCEPTING).rollback()
+    for goal in (GOAL, ACCEPTING):
+        with pytest.raises(RefusedError) as refusal:
+            Tool(cluster, goal).rollback()
+        assert "--discard-writes" in refusal.value.resolution
+        assert "vm_pool" in cluster.leader.database.tables
+    Tool(cluster, GOAL).rollback(discard=True)
     assert_served_by_the_old(cluster)
     assert "vm_pool" not in cluster.leader.database.tables
 

@@ -8,14 +8,8 @@ def test_each_value_has_one_type():
     assert losses.tables == {"vm_import"}
     assert losses.zones == {"east"}
     assert losses.items == {"/etc/fstab", "hypervisor:kvm3"}
-    assert not losses.allows_stale_objects
     assert AcceptedLosses.parse(losses.words) == losses
 
 
 def test_a_pattern_without_a_kind_matches_items():
     assert AcceptedLosses.parse(["*"]).items == {"*"}
-
-
-def test_vm_pool_keeps_both_of_its_meanings():
-    losses = AcceptedLosses.parse(["vm_pool"])
-    assert (losses.tables, losses.allows_stale_objects) == ({"vm_pool"}, True)

@@ -57,12 +57,8 @@ def rollback(
     run. The error names the `--accept-loss` with which all other writes are kept. If the rollback
     is interrupted, run it again.
 
-    All writes since the cut are discarded in three cases: with --discard-writes, in a federation,
-    and if onebaton has no conversion between the two releases. If VMs, images or leases have
-    changed since the cut, you must confirm that with `--accept-loss vm_pool`.
-
-    Warning: with `--accept-loss vm_pool`, a rollback that cannot keep the writes discards all of
-    them instead of stopping.
+    Only --discard-writes discards the writes since the cut. A rollback needs that option in a
+    federation, and if onebaton has no conversion between the two releases.
     """
     if check and discard_writes:
         raise UsageError(

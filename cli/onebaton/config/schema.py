@@ -715,7 +715,7 @@ class ClusterConfig(Section):
     rollout: RolloutConfig = RolloutConfig()
     accept_loss: dict[Version, Many[Text]] = Field(default={})
     """Values of --accept-loss by target release, e.g. {7.4.0: [vm_import]}. Only those of
-    image.version apply, and none lets a rollback discard writes."""
+    image.version apply."""
     hypervisors: HostUpgradeConfig | None = None
     """The upgrade of the hypervisors' packages and drivers, in place."""
     timeout_factor: float | None = Field(default=None, ge=1, le=100)

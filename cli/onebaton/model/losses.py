@@ -5,9 +5,6 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Self
 
-#: In a rollback this value names no table. It allows a database that is behind the hypervisors.
-STALE_OBJECTS = "vm_pool"
-
 
 @dataclass(frozen=True, slots=True)
 class AcceptedLosses:
@@ -17,18 +14,15 @@ class AcceptedLosses:
     :param zones: names of federated zones whose replication is not checked.
     :param items: paths, and drivers, checks and items of the inventory as ``KIND:NAME``; each may
         be a pattern.
-    :param allows_stale_objects: a rollback may discard changes of VMs, images and leases.
     """
 
     words: tuple[str, ...] = ()
     tables: frozenset[str] = frozenset()
     zones: frozenset[str] = frozenset()
     items: frozenset[str] = frozenset()
-    allows_stale_objects: bool = False
 
     @classmethod
     def parse(cls, values: Collection[str], configured: Collection[str] = ()) -> Self:
-        """The ``configured`` ones were accepted for an upgrade, and not for its rollback."""
         words = frozenset((*values, *configured))
         tables = frozenset(word for word in words if not word.startswith("/") and ":" not in word)
         zones = {word for word in words if word.startswith("zone:")}
@@ -37,7 +31,6 @@ class AcceptedLosses:
             tables=tables,
             zones=frozenset(word.removeprefix("zone:") for word in zones),
             items=words - tables - zones | {word for word in tables if "*" in word},
-            allows_stale_objects=STALE_OBJECTS in values,
         )
 
 

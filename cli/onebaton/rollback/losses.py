@@ -3,10 +3,9 @@
 from collections.abc import Sequence
 from datetime import UTC, datetime
 
-from onebaton.errors import OnebatonError, RefusedError
+from onebaton.errors import OnebatonError
 from onebaton.model.cutover import WritesSinceCut
 from onebaton.model.facts import Unknown
-from onebaton.model.losses import STALE_OBJECTS, AcceptedLosses
 from onebaton.ports import Databases
 from onebaton.rollback.model import Difference, Sides
 from onebaton.rollback.ports import Comparison
@@ -71,24 +70,3 @@ def describe_differences(found: Sequence[Difference] | Unknown) -> tuple[str, ..
         *(f"{d.subject} was {d.change} since the cut: {d.detail}".rstrip(": ") for d in dangerous),
         *(f"also {change}: {name_some(named, NAMED)}" for (_, change), named in others.items()),
     )
-
-
-def require_accepted(
-    found: Sequence[Difference] | Unknown,
-    accepted: AcceptedLosses,
-    retry_command: str,
-    more: Sequence[str] = (),
-) -> None:
-    """Refuse dangerous or unknown differences, unless the operator accepts stale objects.
-
-    :param more: further details for the error.
-    """
-    is_dangerous = isinstance(found, Unknown) or any(one.is_dangerous for one in found)
-    if is_dangerous and not accepted.allows_stale_objects:
-        raise RefusedError(
-            "the old generation is out of date about virtual machines, disks or addresses: one "
-            "could be used twice",
-            details=(*more, *describe_differences(found)),
-            resolution="The rollback locks these objects, and you have to correct them afterwards. "
-            f"To roll back: {retry_command} --accept-loss {STALE_OBJECTS}",
-        )

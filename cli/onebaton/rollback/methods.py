@@ -107,23 +107,18 @@ class Method:
 
 @dataclass(frozen=True)
 class DiscardWrites(Method):
-    """The rollback that discards the writes since the cut.
-
-    :param retry_command: the command line that runs this rollback.
-    """
+    """The rollback that discards the writes since the cut."""
 
     kind = RollbackMethod.DISCARD
     result = "the writes since the cut discarded"
     reversal: Reversal
-    retry_command: str
 
     @contextmanager
     def switching(self, switch: Switch) -> Iterator[Sequence[str]]:
         sides = switch.sides
         with self.reversal.compare(sides) as comparison, ExitStack() as afterwards:
-            found = losses.compare(comparison, sides)
-            if is_undecided(switch.world, switch.record):
-                losses.require_accepted(found, switch.ctx.accepted, self.retry_command)
+            # In the downtime, only what was written after this comparison is read.
+            losses.compare(comparison, sides)
             with preparing(switch.ctx, switch.old.source):
                 comparison.align()
             afterwards.enter_context(switch.quiesce())

@@ -9,16 +9,14 @@ FEDERATION = Finding(
     "federation",
     "the zone is part of a federation",
     "writes are converted only in a standalone zone",
-    "A slave's rollback discards its own writes. A master has none once its slaves have newer "
-    "records (docs/federation.md).",
+    "A slave can only be rolled back with --discard-writes. A master has no rollback once its "
+    "slaves have newer records (docs/federation.md).",
 )
-#: No change of an object removes these obstacles, so a rollback goes on to discard the writes.
-_GENERAL = ("federation", "unknown-releases")
 
 
 def unknown_releases(newer: str, older: str) -> Finding:
     what = f"there is no conversion from the schema {newer} to {older}"
-    remedy = "Try a newer onebaton. With this one, a rollback discards the writes since the cut."
+    remedy = "Try a newer onebaton. With this one, a rollback needs --discard-writes."
     return Finding("unknown-releases", what, "this onebaton does not know that pair", remedy)
 
 
@@ -34,10 +32,6 @@ def has_diverged(name: str, index: int, cut_index: int) -> Finding:
         f"its log is at {index}, and the cut was at {cut_index}",
         "The writes of two generations cannot be merged. Check what was written there.",
     )
-
-
-def is_general(obstacles: Sequence[Finding]) -> bool:
-    return any(obstacle.id in _GENERAL for obstacle in obstacles)
 
 
 def explain_obstacles(obstacles: Sequence[Finding]) -> BlockedError:

@@ -90,7 +90,7 @@ def roll_back(
         world = _observe(context)
     record, step = require_possible(world), choose_rollback(world)
     _require_reversible(context, world, record)
-    method = _choose_method(context, world, record, command, discard=discard)
+    method = _choose_method(context, world, record, discard=discard)
     if method.kind is RollbackMethod.KEEP:
         require_complete_source(context, world, record)
     if reviewed is not None and method.kind is RollbackMethod.DISCARD:
@@ -171,14 +171,9 @@ def _return_to_new(context: Context, world: World, command: str, confirm: Confir
 
 
 def _choose_method(
-    context: Context, world: World, record: CutoverRecord, command: str, *, discard: bool
+    context: Context, world: World, record: CutoverRecord, *, discard: bool
 ) -> Method:
-    """Choose whether the rollback keeps the writes, discards them, or only restarts servers.
-
-    Before writes are discarded, the losses are shown, and the rollback is refused unless every loss
-    is accepted.
-    """
-    reasons: Sequence[str] = ()
+    """Choose whether the rollback keeps the writes, discards them, or only restarts servers."""
     if record.rollback is not None:
         kind = record.rollback.method
         context.reporter.note(
@@ -190,45 +185,48 @@ def _choose_method(
     elif discard or record.state is CutoverState.ROLLING_BACK:
         kind = RollbackMethod.DISCARD
     else:
-        reasons = _explain_discarding(context, world, record)
-        kind = RollbackMethod.DISCARD if reasons else RollbackMethod.KEEP
+        kind = RollbackMethod.KEEP
+        _require_no_obstacle(context, world, record)
     if kind is RollbackMethod.KEEP:
         return KeepWrites(
             context.reversal, partial(old_servers.require_cloud, context), partial(_repair, context)
         )
     if kind is RollbackMethod.RESTART:
         return Method()
-    retry_command = context.options.command_line(command)
     if is_undecided(world, record):
-        sides = find_sides(world, record)
-        lost = (*reasons, *losses.lost_writes(sides, context.cutover.databases))
-        with context.reversal.compare(sides) as comparison:
-            found = losses.compare(comparison, sides)
-        losses.require_accepted(found, context.accepted, retry_command, lost)
-        for line in (*lost, *losses.describe_differences(found)):
-            context.reporter.note(line)
-    return DiscardWrites(context.reversal, retry_command)
+        if not discard:
+            raise RefusedError(
+                "the interrupted rollback would discard the writes since the cut",
+                details=["the new servers still serve, so users may have written more"],
+                resolution="To resume it: "
+                + context.options.command_line("rollback --discard-writes"),
+            )
+        _show_losses(context, world, record)
+    return DiscardWrites(context.reversal)
+
+
+def _show_losses(context: Context, world: World, record: CutoverRecord) -> None:
+    sides = find_sides(world, record)
+    lost = losses.lost_writes(sides, context.cutover.databases)
+    with context.reversal.compare(sides) as comparison:
+        found = losses.compare(comparison, sides)
+    for line in (*lost, *losses.describe_differences(found)):
+        context.reporter.note(line)
 
 
 def _repair(context: Context, host: SshTarget, rows: Collection[Row]) -> Repaired:
     return context.repairer.repair(host, rows)
 
 
-def _explain_discarding(context: Context, world: World, record: CutoverRecord) -> Sequence[str]:
-    """List the reasons why the writes cannot be kept; the list is empty if they can.
-
-    A lost connection raises an error, and never counts as a reason to discard writes.
-    """
+def _require_no_obstacle(context: Context, world: World, record: CutoverRecord) -> None:
+    """A lost connection is an error of its own, so that nobody is advised to discard writes."""
     try:
         obstacles = find_obstacles(context, world, record)
     except ClientEndedError:
         raise
     except SqlError as error:
         obstacles = (refusals.unreadable(error.summary),)
-    obstacles = tuple(one for one in obstacles if one.blocks)
-    if not refusals.is_general(obstacles) and not context.accepted.allows_stale_objects:
-        refusals.refuse_obstacles(obstacles)
-    return [f"the writes cannot be kept: {one.what} ({one.evidence})" for one in obstacles]
+    refusals.refuse_obstacles(obstacles)
 
 
 def _has_old_started(world: World, record: CutoverRecord) -> bool:

@@ -11,7 +11,6 @@ from onebaton.cutover.finalize import describe_foreign_machines
 from onebaton.errors import RefusedError, UnavailableError
 from onebaton.model.cutover import CutoverPhase, WritesSinceCut
 from onebaton.model.image import Schema
-from onebaton.model.losses import NO_LOSSES, AcceptedLosses
 from onebaton.model.node import SshTarget
 from onebaton.model.world import World
 from onebaton.rollback import losses
@@ -73,13 +72,12 @@ def test_a_database_that_does_not_answer_is_no_reason_against_a_rollback():
     assert lines == ("what was written since the cut is unknown: no route",)
 
 
-def test_objects_that_cannot_be_compared_have_to_be_accepted():
+def test_objects_that_cannot_be_compared_are_called_unknown():
     found = losses.compare(
         None, find_sides(replace(cut_over(), members=(), nodes=OLD.nodes), PRIOR)
     )
-    with pytest.raises(RefusedError):
-        losses.require_accepted(found, NO_LOSSES, "again")
-    losses.require_accepted(found, AcceptedLosses.parse(["vm_pool"]), "again")
+    (line,) = losses.describe_differences(found)
+    assert line.endswith("is unknown: no new database can be read")
 
 
 def test_a_rollback_that_was_killed_before_the_new_servers_stopped_is_decided_on_again():
