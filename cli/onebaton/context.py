@@ -30,6 +30,7 @@ from onebaton.frontends import SshFrontEnds
 from onebaton.image.catalogue import Catalogue
 from onebaton.jobs.adapter import SshJobs
 from onebaton.localfiles.adapter import SshDisks
+from onebaton.localfiles.archives import Archives
 from onebaton.localfiles.mover import Mover
 from onebaton.localfiles.notes import FileNotes
 from onebaton.localfiles.ports import Disks
@@ -139,7 +140,7 @@ class Context(contextlib.ExitStack):
     def accepted(self) -> AcceptedLosses:
         config = self.config
         reviewed = config.accept_loss.get(config.image.version, ())
-        return AcceptedLosses.parse(self.options.accepted, reviewed)
+        return AcceptedLosses.parse((*self.options.accepted, *reviewed))
 
     def read_secret(self, source: SecretSource, key: str, whole: bool = False) -> Secret:
         config = self.config
@@ -511,6 +512,10 @@ class Context(contextlib.ExitStack):
     @cached_property
     def disks(self) -> Disks:
         return SshDisks(self.ssh, self.config, self.reporter, self.clock)
+
+    @cached_property
+    def archives(self) -> Archives:
+        return Archives(self.ssh, self.config, self.reporter, self.clock)
 
     @cached_property
     def mover(self) -> Mover:

@@ -1,7 +1,8 @@
 """Backups of a zone: a database dump, the Raft log since the dump, and the front-ends' files.
 
 The zone keeps serving during the dump, so the log records of that period are stored too; ``onebaton
-backup --log`` adds later ones. Replaying them on the dump gives a consistent state.
+backup --log`` adds later ones. Replaying them on the dump gives a consistent state. Each part of
+the log names the catalogue of the leader's disks and images as they were at its end.
 """
 
 import json
@@ -12,6 +13,7 @@ from datetime import UTC, datetime
 from urllib.parse import urlsplit
 
 from onebaton import shell
+from onebaton.backup.leader_disks import LeaderDisks
 from onebaton.backup.restic import Restic, Snapshot, Source
 from onebaton.concurrency.waiting import Pending
 from onebaton.config.aws import AwsConfig
@@ -42,6 +44,8 @@ SERVERS_FILE, PLACE_FILE = "servers.json", "place"
 CARRIED_FILE = "carried.tar"
 #: Snapshot tags: the backup's name, the database schema, and the term of a log part's last record.
 NAME, SCHEMA, VERSION, TERM = "backup", "schema", "version", "term"
+#: The tag of a log part with its catalogue's path. Without it, the backup has no disks.
+DISKS = "disks"
 #: For a database dump at any rate limit.
 DUMP_TIMEOUT_S = 24 * 3600.0
 
@@ -76,6 +80,10 @@ class Backup:
     @property
     def log_index(self) -> int:
         return self.log[-1].last
+
+    @property
+    def catalogue(self) -> str:
+        return self.log[-1].snapshot.tags.get(DISKS, "")
 
     @property
     def version(self) -> str:
@@ -158,12 +166,16 @@ def latest(store: Store) -> Note[LatestBackup]:
 
 @dataclass(frozen=True, slots=True)
 class BackupTaker:
-    """Backs up a running zone, from a follower if possible, reading at most ``pace_mib_s``."""
+    """Backs up a running zone, from a follower if possible, reading at most ``pace_mib_s``.
+
+    :param disks: ``None`` leaves the leader's disks and images out.
+    """
 
     ctx: StepContext
     frontends: SshFrontEnds
     restic: Restic
     pace_mib_s: float
+    disks: LeaderDisks | None
 
     @property
     def _database(self) -> str:
@@ -177,6 +189,9 @@ class BackupTaker:
         member = choose_source(world)
         source, begin = member.host, self.ctx.clock.now()
         name = datetime.fromtimestamp(begin, UTC).strftime("%Y%m%dT%H%M%S")
+        if self.disks is not None and not self.disks.catalogue.entries:
+            # The first copy can take so long that the log's records after the dump are purged.
+            self.disks.follow(lambda: None, {NAME: name})
         self.ctx.reporter.progress(f"reading the files of {source.name}")
         files = self.frontends.read_files(source, inventory_sources(world, [source]))
         archive = {
@@ -215,12 +230,18 @@ class BackupTaker:
 
     def _store_log(self, world: World, source: SshTarget, name: str, first: int) -> None:
         """Store the log from ``first``, with every write acknowledged by now."""
-        at = self.ctx.clock.now()
-        last = self._wait_caught_up(world, source)
+
+        def mark() -> tuple[float, int]:
+            return self.ctx.clock.now(), self._wait_caught_up(world, source)
+
+        tags = {NAME: name}
+        at, last = self.disks.follow(mark, tags) if self.disks else mark()
+        if self.disks and (catalogue := self.disks.save(tags)):
+            tags[DISKS] = catalogue
         script = shell.script(
             "node/raft/dump_log.sh", database=self._database, first=first, last=last
         )
-        tags = {NAME: name, TERM: str(self._term(source, last))}
+        tags[TERM] = str(self._term(source, last))
         path = LOG.format(first=first, last=last)
         self.restic.save(path, self._dump(source, script), at=at, tags=tags)
 

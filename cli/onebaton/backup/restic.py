@@ -107,21 +107,32 @@ class Restic:
                     file.write(source)
                 else:
                     with source() as dump:
-                        self._copy_dump(path, dump, file)
+                        self._copy_dump(path, dump, file, DUMP_END)
                 file.seek(0)
                 with self._storing(path, at, tags, stdin=file) as restic:
                     restic.finish(timeout_s=LONG_TIMEOUT_S, what=STORING)
 
         self._when_unlocked(STORING, store)
 
-    def save_large(self, path: str, source: Source, *, at: float, tags: Mapping[str, str]) -> None:
-        """Like :meth:`save`, but streamed: a killed run may store a partial dump."""
+    def save_large(
+        self,
+        path: str,
+        source: Source,
+        *,
+        at: float,
+        tags: Mapping[str, str],
+        ending: bytes = DUMP_END,
+    ) -> None:
+        """Like :meth:`save`, but streamed: a killed run may store a partial dump.
+
+        :param ending: is among the last bytes of a complete one.
+        """
 
         def store() -> None:
             with source() as dump, self._storing(path, at, tags, stdin=True) as restic:
                 try:
                     # If the dump fails, restic is killed before its input closes.
-                    self._copy_dump(path, dump, restic.stdin)
+                    self._copy_dump(path, dump, restic.stdin, ending)
                 except BrokenPipeError:
                     # Its status explains the failure.
                     restic.finish(timeout_s=SHORT_TIMEOUT_S, what=STORING)
@@ -130,17 +141,17 @@ class Restic:
 
         self._when_unlocked(STORING, store)
 
-    def _copy_dump(self, path: str, source: Pipe, target: IO[bytes]) -> None:
+    def _copy_dump(self, path: str, source: Pipe, target: IO[bytes], ending: bytes) -> None:
         """Copy a dump; raises StepFailedError if its last line is missing."""
         total, end = 0, b""
         while part := os.read(source.stdout.fileno(), CHUNK_BYTES):
             target.write(part)
-            total, end = total + len(part), (end + part)[-200:]
+            total, end = total + len(part), (end + part[-200:])[-200:]
             self.reporter.progress(f"storing {path[1:]}: {mebibytes(total)}")
-        source.finish(timeout_s=SHORT_TIMEOUT_S, what="dumping the database")
-        if DUMP_END not in end:
+        source.finish(timeout_s=SHORT_TIMEOUT_S, what=f"reading {path[1:]} from the zone")
+        if ending not in end:
             raise StepFailedError(
-                "the database dump is incomplete", resolution="Run the same command again."
+                f"the dump for {path[1:]} is incomplete", resolution="Run the same command again."
             )
 
     def _storing(

@@ -17,7 +17,7 @@ from onebaton.frontends import FrontEndFiles, SshFrontEnds
 from onebaton.model.node import Node, NodeSpec, NodeState, SshTarget
 from onebaton.model.zone import Server, grpc_endpoint
 from onebaton.node.database.mariadb import NodeDatabase, derive_name
-from onebaton.node.drivers.stale_database import LOST_IDS, find_misplaced_vms
+from onebaton.node.drivers.stale_database import LOST_IDS
 from onebaton.node.files import read_files
 from onebaton.node.raft import raft_log
 from onebaton.node.seeding.seed_pipes import Dump, SeedByPipes
@@ -39,7 +39,7 @@ class RestoreRecord:
 
     :param machines: ``Node.instance`` of each machine that it created.
     :param phase: ``loading`` until the first server has the whole backup; then the bootstrap runs.
-    :param strays: describes each VM that is not where the backup has it.
+    :param strays: describes each VM that is not where the backup has it, and each protection.
     """
 
     backup: str
@@ -157,12 +157,8 @@ def require_gone(zone: str, nodes: Sequence[Node], unseen: Sequence[str], *, is_
 
 def fill(
     ctx: StepContext, frontends: SshFrontEnds, source: StoredDatabase, spec: NodeSpec
-) -> tuple[str, ...]:
-    """Load a backup on a new node as the zone's first server, without starting it. Idempotent.
-
-    :returns: the VMs that are not where the backup has them. This must be checked before the server
-        starts, because it marks missing VMs as powered off.
-    """
+) -> SshTarget:
+    """Load a backup on a new node as the zone's first server, without starting it. Idempotent."""
     ssh, name = frontends.ssh, frontends.config.database.name
     host = next(node.host for node in ctx.platform.nodes() if node.spec == spec)
     source.load(SeedByPipes(ssh, ctx.reporter), name, host, timeout_s=ctx.timeouts.seed_s)
@@ -177,5 +173,4 @@ def fill(
     ctx.configure(host, FIRST_ID, (server,))
     ctx.role.resynchronise(host, server)
     ctx.cutover.databases.list_alone(host, server=server)
-    ctx.reporter.progress("asking the hypervisors which virtual machines run")
-    return find_misplaced_vms(ssh, host, name)
+    return host

@@ -12,7 +12,7 @@ backup_app = new_app(default="create")
 app.add_typer(
     backup_app,
     name="backup",
-    help="""Back up the zone: its database, secrets and changed configuration files.
+    help="""Back up the zone: database, secrets, configuration, and the leader's disks and images.
 
     Without a command: `onebaton backup create`, with its options.""",
 )
@@ -72,7 +72,8 @@ def restore(
     """Restore a lost zone from a backup, on new machines.
 
     The restore is refused while a machine of the old zone may still run. If the restore is
-    interrupted, run it again. It ends with the checks of `onebaton verify`. If they fail, the exit
+    interrupted, run it again. VMs and images that have changed on the hypervisors since the backup
+    are locked. It ends with the checks of `onebaton verify`. If they fail, the exit
     status is 1, but the restored zone keeps running.
     """
     return Answer(usecases.restore.restore_zone(call.obj, backup, gone))
@@ -83,7 +84,8 @@ def drill(call: Call) -> Answer:
     """Restore the newest backup into a fenced clone, and compare it with the zone.
 
     The clone's tables are compared with the zone's at the same point of the Raft log. Then all
-    pools are read through the clone's API, and the clone is destroyed.
+    pools are read through the clone's API. The disks and images are restored there, and compared
+    with the leader's by their contents. Then the clone is destroyed.
     The exit status is 0 only if all of that succeeded.
     """
     return Answer(usecases.drill.run_drill(call.obj))

@@ -643,6 +643,8 @@ class BackupConfig(Section):
     keep: KeepConfig = KeepConfig()
     copy_mib_s: float = Field(default=8.0, gt=0, le=10_000, strict=False)
     """Limit on reading the database, in MiB/s, so that clients are not slowed."""
+    disks: bool = True
+    """Whether backups have the images and VM disks that are only on the leader's own disk."""
 
 
 class UplinkConfig(Section):

@@ -114,7 +114,9 @@ class SshDisks(Streaming):
         free, *rows = self._change(target, directory, "list_present", _join(names)).splitlines()
         present = {at: parse_manifest(line) for at, line in (row.split("\t") for row in rows)}
         plan = plan_copy(wanted, present)
-        require_space(source, target, directory, written_kib=plan.written_kib, free_kib=int(free))
+        require_space(
+            source.name, target, directory, written_kib=plan.written_kib, free_kib=int(free)
+        )
         if plan.discard:
             self._change(target, directory, "discard_incoming", join_paths(plan.discard))
         for at, paths in plan.reuse.items():

@@ -5,12 +5,13 @@ source ../node/access/errors.sh
 source renames.sh
 
 supersede() { record superseded; }
+print_free() { df -P -k . | awk 'NR == 2 { print $4 }'; }
 
 # Print the free space, and the files of the named entries in each place (manifest.py).
 list_present() {
   local names place
   names=$(cat)
-  df -P -k . | awk 'NR == 2 { print $4 }'
+  print_free
   for place in .onebaton/incoming . .onebaton/copies/* .onebaton/spare; do
     [ -d "$place" ] || continue
     printf '%s\t' "$place"
@@ -27,6 +28,18 @@ discard_incoming() { cd .onebaton/incoming && xargs -0 -r rm -r -f --one-file-sy
 reuse() {
   local incoming=$PWD/.onebaton/incoming
   cd "$1" && xargs -0 -r cp -a --parents --remove-destination --sparse=auto --reflink=auto -t "$incoming" --
+}
+
+# Print the free space.
+empty_incoming() {
+  find .onebaton/incoming -mindepth 1 -maxdepth 1 -exec rm -r -f --one-file-system -- {} +
+  print_free
+}
+
+# Read an archive.
+unpack() {
+  tar -C .onebaton/incoming -x -p -b 256 --warning=no-timestamp
+  cat > /dev/null
 }
 
 # Hide the incoming entries that are complete, once they are on the disk.

@@ -108,11 +108,11 @@ def _has_file(manifest: Manifest, path: bytes, file: File) -> bool:
 
 
 def require_space(
-    source: SshTarget, target: SshTarget, path: str, *, written_kib: int, free_kib: int
+    source: str, target: SshTarget, path: str, *, written_kib: int, free_kib: int
 ) -> None:
     if written_kib + RESERVE_KIB > free_kib:
         raise RefusedError(
-            f"the files of {source.name} need {(written_kib + RESERVE_KIB) >> 10} MiB on "
+            f"the files of {source} need {(written_kib + RESERVE_KIB) >> 10} MiB on "
             f"{target.name}, and {free_kib >> 10} MiB are free",
             resolution=f"Enlarge the storage of {path} there, then run the same command again.",
         )

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from posixpath import dirname
+from posixpath import basename
 
 from onebaton.concurrency.parallel import on_each
 from onebaton.config.inventory import is_accepted
@@ -15,6 +15,7 @@ from onebaton.localfiles.problems import explain_missing, explain_outside, expla
 from onebaton.localfiles.rules import Survey
 from onebaton.localfiles.surveying import Machines, Surveyor
 from onebaton.localfiles.transfers import Comparison, bring, describe_paths, make_unsettled_error
+from onebaton.localfiles.usage import Usage
 from onebaton.model.losses import offer_losses
 from onebaton.model.node import SshTarget
 from onebaton.model.world import World
@@ -32,6 +33,8 @@ class Mover:
     :param is_clone: the database describes the files of another zone.
     :param accepted: the VMs, images, paths and machines whose files the operator gives up.
     :param require_lock: raises an error if another run has taken over, as it may in a long copy.
+    :ivar offer: describes the versions of missing files that a backup has. It is set by the
+        commands that must end with a whole zone, for which every missing file is a failure.
     :ivar warnings: for the run's report.
     :ivar postponements: how often a leader change of this run has waited for further files.
     :ivar failure: the leader lacks files, or may lack them; the run must not succeed.
@@ -44,6 +47,7 @@ class Mover:
     is_clone: bool = False
     accepted: Collection[str] = ()
     require_lock: Callable[[], None] = lambda: None
+    offer: Callable[[Survey, Sequence[Owner]], Iterable[str]] | None = None
     warnings: list[str] = field(default_factory=list)
     postponements: int = 0
     failure: StepFailedError | None = None
@@ -193,7 +197,7 @@ class Mover:
         return bool(self.disks.put_in_use([dated]))
 
     def _record(self, survey: Survey) -> None:
-        self.notes.save_owners(_list_local(survey.usage.owners.values(), survey.own))
+        self.notes.save_owners(survey.local_owners)
         self.notes.save_set_aside(self.list_set_aside(survey))
 
     def list_set_aside(self, survey: Survey) -> list[SetAside]:
@@ -204,14 +208,17 @@ class Mover:
     def _report(self, survey: Survey, machines: Machines) -> None:
         """Record a failure for missing files that may still exist, and warn of other problems.
 
-        Files that are on no machine need no decision, so they only cause a warning.
+        Files that are on no machine do not stop a change, so there they only cause a warning.
         """
         undecided: list[Owner] = []
         lost: list[Owner] = []
         for path, owner in survey.missing.items():
-            may_exist = survey.unread or path in survey.unused
+            may_exist = survey.unread or path in survey.unused or self.offer
             (undecided if may_exist and not self.accepts(owner.id) else lost).append(owner)
-        self.failure = explain_missing(survey, machines.leader, undecided) if undecided else None
+        self.failure = None
+        if undecided:
+            offers = [*self.offer(survey, undecided[:NAMED])] if self.offer else []
+            self.failure = explain_missing(survey, machines.leader, undecided, offers)
         if lost:
             self.warn(f"{machines.leader.name} lacks the files of {name_some(lost, NAMED)}")
         for host, error in survey.unread.items():
@@ -279,9 +286,20 @@ class Mover:
         if self.is_clone:
             return []
         usage = self.disks.read_usage(host)
-        owners = _list_local(usage.owners.values(), self.surveyor.find_own(host, usage))
+        owners = Survey(host, {}, usage, own=self.surveyor.find_own(host, usage)).local_owners
         self.notes.save_owners(owners)
         return owners
+
+    def list_absent(self, leader: SshTarget) -> list[Owner]:
+        """The VMs and images that have no files on the leader. It is quick, and writes nothing."""
+        if self.is_clone:
+            return []
+        usage = self.disks.read_usage(leader)
+        owners = Survey(leader, {}, usage, own=self.surveyor.find_own(leader, usage)).local_owners
+        present = self.disks.read_stamps(leader) if owners else {}
+        absent = [one for one in _list_at_rest(owners, usage) if basename(one.path) not in present]
+        # A user may have resumed a VM in the meantime.
+        return _list_at_rest(absent, self.disks.read_usage(leader)) if absent else []
 
     def copy_logs(self, source: SshTarget, target: SshTarget) -> bool:
         """Copy the logs of VMs; return whether that worked. A failure is only a warning."""
@@ -293,5 +311,5 @@ class Mover:
         return True
 
 
-def _list_local(owners: Iterable[Owner], own: Collection[str]) -> list[Owner]:
-    return [owner for owner in owners if dirname(owner.path) in own]
+def _list_at_rest(owners: Iterable[Owner], usage: Usage) -> list[Owner]:
+    return [o for o in owners if usage.is_needed(o.path) and not usage.work.includes(o.path)]

@@ -40,17 +40,21 @@ def list_findings(survey: Survey, set_aside: Sequence[SetAside]) -> Iterator[Fin
         )
 
 
-def explain_missing(survey: Survey, leader: SshTarget, owners: Sequence[Owner]) -> StepFailedError:
+def explain_missing(
+    survey: Survey, leader: SshTarget, owners: Sequence[Owner], backed_up: Sequence[str]
+) -> StepFailedError:
     unread = " or ".join(sorted(host.name for host in survey.unread))
     details = [f"{host.name} was not read: {why.message}" for host, why in survey.unread.items()]
     copies = (copy for owner in owners[:NAMED] for copy in survey.unused.get(owner.path, ()))
     others = {version.id: version for version in map(survey.describe, copies)}
     details += [f"not known to be current: {version}" for version in others.values()]
+    details += backed_up
     losses = [owner.id for owner in owners]
     remedies = [f"Start or repair {unread}, then run `onebaton recover`."] if unread else []
-    if others:
+    if others or backed_up:
         remedies.append(
-            "To use an older copy, without the later writes: `onebaton recover --use-copy NAME`."
+            "To use one of these versions, without any later writes: `onebaton recover --use-copy "
+            "NAME`."
         )
     remedies.append(f"To go on without these files, add: {offer_losses(losses[:NAMED])}")
     where = f"only {unread} can have them" if unread else "no front-end has them"

@@ -114,6 +114,10 @@ class Survey:
                 missing[path] = owner
         return missing
 
+    @property
+    def local_owners(self) -> list[Owner]:
+        return [owner for owner in self.usage.owners.values() if dirname(owner.path) in self.own]
+
     def list_uncertain(self) -> list[Owner]:
         """The VMs and images whose only copy may be on the way to or from any front-end."""
         usage = self.usage

@@ -1,7 +1,7 @@
 """Lists the files of all machines, between two readings of the leader's database."""
 
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from posixpath import dirname
 from secrets import token_hex
 from typing import Self
@@ -47,7 +47,7 @@ class Machines:
 class Surveyor:
     disks: Disks
     #: Without files, the history records are not read: there may be millions.
-    _has_seen_files: bool = field(default=False, init=False)
+    has_seen_files: bool = False
 
     def survey(self, machines: Machines) -> Survey:
         """List the files of all machines, and read the leader's database before and after.
@@ -58,8 +58,8 @@ class Surveyor:
         before = self._read_usage(leader)
         answers = self._list(machines, before.places)
         listings = {host: one for host, one in answers.items() if isinstance(one, Listing)}
-        if not self._has_seen_files and any(any(one.list_copies()) for one in listings.values()):
-            self._has_seen_files = True
+        if not self.has_seen_files and any(any(one.list_copies()) for one in listings.values()):
+            self.has_seen_files = True
             return self.survey(machines)
         usage = self._read_usage(leader)
         return Survey(
@@ -77,7 +77,7 @@ class Surveyor:
 
     def _read_usage(self, host: SshTarget) -> Usage:
         usage = self.disks.read_usage(host)
-        return replace(usage, moves=self.disks.read_moves(host)) if self._has_seen_files else usage
+        return replace(usage, moves=self.disks.read_moves(host)) if self.has_seen_files else usage
 
     def _list(
         self, machines: Machines, places: Collection[str]

@@ -22,8 +22,8 @@ class AcceptedLosses:
     items: frozenset[str] = frozenset()
 
     @classmethod
-    def parse(cls, values: Collection[str], configured: Collection[str] = ()) -> Self:
-        words = frozenset((*values, *configured))
+    def parse(cls, values: Collection[str]) -> Self:
+        words = frozenset(values)
         tables = frozenset(word for word in words if not word.startswith("/") and ":" not in word)
         zones = {word for word in words if word.startswith("zone:")}
         return cls(

@@ -1,14 +1,19 @@
 """``backup``: creates, lists, verifies and prunes the zone's backups."""
 
 import os
+from collections.abc import Sequence
 from dataclasses import replace
 
 from onebaton.backup import backup as backups
 from onebaton.backup.backup import Backup, BackupTaker, LatestBackup
+from onebaton.backup.catalogue import Catalogue
+from onebaton.backup.disks import DiskStore
+from onebaton.backup.leader_disks import LeaderDisks
+from onebaton.backup.restic import Snapshot
 from onebaton.context import Context
-from onebaton.errors import RefusedError, UsageError
+from onebaton.errors import RefusedError, StepFailedError, UnreadableError, UsageError
 from onebaton.model.world import World
-from onebaton.util.lists import name_some
+from onebaton.rollout.steps.step import leader_of
 from onebaton.views import BackupRow
 from onebaton.workflows.change.change import make_step_context, require_no_clone
 from onebaton.workflows.observation import observe
@@ -20,9 +25,12 @@ def create_backup(context: Context, *, log_only: bool) -> BackupRow:
     require_no_clone(context, "backups")
     restic, world, backup = context.backups, observe(context), None
     restic.prepare()
-    pace = context.backup_settings.copy_mib_s
-    taker = BackupTaker(make_step_context(context), context.frontends, restic, pace)
-    if log_only and (known := read_backups(context)):
+    stored, settings = restic.snapshots(), context.backup_settings
+    known = backups.read_backups(stored)
+    disks = _prepare_disks(context, world, stored, known) if settings.disks else None
+    step_context = make_step_context(context)
+    taker = BackupTaker(step_context, context.frontends, restic, settings.copy_mib_s, disks)
+    if log_only and known:
         noted, newest = backups.latest(context.store).load(), known[-1]
         # Another run may have made the newest one just now.
         if noted is not None and "" < noted.own <= newest.name:
@@ -35,20 +43,38 @@ def create_backup(context: Context, *, log_only: bool) -> BackupRow:
         place = backups.place_of(context.config.platform)
         backup = taker.take(world, context.options.config.read_bytes(), place)
     note_backup(context, backup, own=backup.name)
-    if not log_only:
-        _warn_of_local_files(context, world)
+    if disks is not None:
+        _require_disks(context, backup, disks)
+    elif not log_only and world.leader is not None:
+        # A restore must not destroy their machine.
+        context.mover.record_owners(world.leader.host)
     return _describe(backup)
 
 
-def _warn_of_local_files(context: Context, world: World) -> None:
-    """Warn of local files and record them: a restore must not destroy their machine."""
-    leader = world.leader
-    if leader is None or leader.facts is None or not leader.facts.local_datastores:
-        return
-    if owners := context.mover.record_owners(leader.host):
-        context.reporter.warn(
-            f"the backup lacks the files of {name_some(owners, 5)}, which are only on the disk of "
-            f"{leader.host.name}"
+def _prepare_disks(
+    context: Context, world: World, stored: Sequence[Snapshot], known: Sequence[Backup]
+) -> LeaderDisks:
+    """Begin with what the newest backup has, as far as the repository still has it."""
+    store, path = DiskStore.of(context.backups, stored), known[-1].catalogue if known else ""
+    try:
+        listed = store.read_catalogue(path)
+    except (StepFailedError, UnreadableError) as error:
+        context.reporter.warn(f"all disks and images are stored anew: {error.message}")
+        listed, path = Catalogue(), ""
+    catalogue = listed.keep(one for one in listed.entries if one.archive in store.snapshots)
+    path, leader = path if catalogue == listed else "", leader_of(world).host
+    return LeaderDisks(store, context.archives, context.mover.notes, leader, catalogue, path)
+
+
+def _require_disks(context: Context, backup: Backup, disks: LeaderDisks) -> None:
+    if disks.in_transfer:
+        context.reporter.note(f"in transfer, and so left to the next backup: {disks.in_transfer}")
+    if (error := disks.failure) is not None:
+        raise StepFailedError(
+            f"the backup {backup.name} has the database, but not all disks and images: "
+            f"{error.message}",
+            details=error.details,
+            resolution=error.resolution,
         )
 
 
@@ -60,17 +86,38 @@ def prune_backups(context: Context) -> str:
     restic, snapshots = context.backups, context.backups.snapshots()
     # Only complete backups have this file, so broken ones do not count towards `backup.keep`.
     outdated = restic.outdated(backups.FILES, context.backup_settings.keep.model_dump())
-    names = backups.choose_outdated(backups.read_backups(snapshots), snapshots, outdated)
-    if names:
-        restic.remove([one.id for one in snapshots if one.tags.get(backups.NAME) in names])
-    return f"removed {', '.join(sorted(names)) or 'nothing'}"
+    known = backups.read_backups(snapshots)
+    names = backups.choose_outdated(known, snapshots, outdated)
+    kept, store = [one for one in known if one.name not in names], DiskStore.of(restic, snapshots)
+    needed = _list_disk_files(store, kept)
+    if ids := [
+        s.id for s in snapshots if s.tags.get(backups.NAME) in names and s.path not in needed
+    ]:
+        restic.remove(ids)
+    # The archives of a removed backup stay for as long as a later one needs them.
+    had_more = {s.tags.get(backups.NAME) for s in snapshots if s.path not in store.snapshots}
+    return f"removed {', '.join(sorted(names & had_more)) or 'nothing'}"
+
+
+def _list_disk_files(store: DiskStore, known: Sequence[Backup]) -> set[str]:
+    """The paths of the catalogues and archives that these backups need."""
+    paths = {backup.catalogue for backup in known} - {""}
+    return paths.union(*(store.read_catalogue(path).sizes_kib for path in paths))
 
 
 def verify_backups(context: Context) -> str:
-    count = len(read_backups(context))
-    context.reporter.progress(f"reading {count} backups")
+    snapshots = context.backups.snapshots()
+    known, store = backups.read_backups(snapshots), DiskStore.of(context.backups, snapshots)
+    context.reporter.progress(f"reading {len(known)} backups")
     context.backups.check_all()
-    return f"all {count} backups are intact"
+    for path in _list_disk_files(store, known):
+        store.find(path)
+    return f"all {len(known)} backups are intact"
+
+
+def open_disks(context: Context, backup: Backup) -> tuple[DiskStore, Catalogue]:
+    store = DiskStore.of(context.backups, context.backups.snapshots())
+    return store, store.read_catalogue(backup.catalogue)
 
 
 def read_backups(context: Context) -> tuple[Backup, ...]:

@@ -3,6 +3,7 @@
 import contextlib
 from functools import partial
 
+from onebaton.backup.backup import Backup
 from onebaton.clone.clone import CloneBuilder, noted
 from onebaton.context import Context
 from onebaton.errors import OnebatonError, StepFailedError, UnavailableError
@@ -12,11 +13,13 @@ from onebaton.node.raft import raft_log
 from onebaton.rehearsal.rehearse import unanswered
 from onebaton.rollout.observed import choose_source
 from onebaton.rollout.steps.proof import require_parity_after_catch_up
+from onebaton.rollout.steps.step import leader_of
 from onebaton.templates import moment
-from onebaton.usecases.backup import choose_backup, note_backup
+from onebaton.usecases.backup import choose_backup, note_backup, open_disks
 from onebaton.usecases.clones import create_clone, remove_clone
 from onebaton.usecases.cloning import CloneRequest
 from onebaton.workflows.change.change import make_step_context
+from onebaton.workflows.observation import observe
 
 CLONE = "drill"
 
@@ -31,6 +34,7 @@ def run_drill(context: Context) -> str:
             create_clone(zone, CloneRequest(CLONE, 1, "1d", source, compare))
             with zone.derive(clone=CLONE) as copy:
                 pools = _read_pools(copy)
+                disks = _compare_disks(zone, copy, backup)
             _clear(zone)
         except OnebatonError:
             note_backup(zone, backup, drill="failed")
@@ -41,7 +45,7 @@ def run_drill(context: Context) -> str:
     note_backup(context, backup, drill=result)
     return (
         f"the backup {backup.name} is the zone as of {moment(backup.holds_until)} UTC: all tables "
-        f"are equal, and {pools} pools were read; drill {result}"
+        f"are equal, and {pools} pools were read; {disks}drill {result}"
     )
 
 
@@ -71,6 +75,21 @@ def _compare(context: Context, copy: Context, builder: CloneBuilder, world: Worl
         read=lambda: raft_log.read_checksums(restored),
         resolution="Make a new backup, and drill again. If it differs again, compare the zone's "
         "servers with each other: onebaton doctor",
+    )
+
+
+def _compare_disks(context: Context, copy: Context, backup: Backup) -> str:
+    """Restore the disks and images in the clone, and compare them with the leader's."""
+    store, catalogue = open_disks(context, backup)
+    if not catalogue.entries:
+        return ""
+    # One archive after another, so that the clone needs little space.
+    for copies in store.load(copy.archives, catalogue, copy.platform.nodes()[0].host):
+        copy.archives.remove(copies)
+    equal = store.compare(context.archives, catalogue, leader_of(observe(context)).host)
+    return (
+        f"{len(catalogue.entries)} disks and images were restored, and the {equal} that have not "
+        "changed since have the leader's contents; "
     )
 
 

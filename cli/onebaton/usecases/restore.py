@@ -1,26 +1,33 @@
 """``restore``: rebuilds a lost zone from a backup, on new machines."""
 
 import json
+from contextlib import ExitStack
 from dataclasses import replace
 
+from onebaton import shell
 from onebaton.backup import restore
 from onebaton.backup.backup import PLACE_FILE, SERVERS_FILE, Backup, latest, place_of
+from onebaton.backup.catalogue import Catalogue
+from onebaton.backup.disks import DiskStore
 from onebaton.backup.restore import RestoreRecord, restore_note
 from onebaton.config.schema import ModuleConfig
 from onebaton.configuration.edits import PASSED_ON_PATTERN
 from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError, UsageError
+from onebaton.localfiles.surveying import Machines
 from onebaton.model.image import Image
-from onebaton.model.node import NodeState
+from onebaton.model.node import NodeState, SshTarget
 from onebaton.model.world import World
-from onebaton.node.drivers.stale_database import LOST_IDS
+from onebaton.node.drivers.stale_database import LOST_IDS, ask_hypervisors, compare_placements
 from onebaton.node.files import read_files
 from onebaton.operations.record import RecoveryRecord
 from onebaton.ports import ZoneApi
+from onebaton.rollback.databases import protecting
+from onebaton.rollback.databases.old_databases import OldDatabases
 from onebaton.rollout.steps.provision import Provision
 from onebaton.rollout.steps.step import run_step
 from onebaton.templates import moment
-from onebaton.usecases.backup import choose_backup, read_backups
+from onebaton.usecases.backup import choose_backup, open_disks, read_backups
 from onebaton.usecases.bootstrap import complete_zone
 from onebaton.util.lists import name_some
 from onebaton.views import ReportView
@@ -31,6 +38,7 @@ from onebaton.workflows.change.change import (
     require_no_clone,
 )
 from onebaton.workflows.observation import observe
+from onebaton.workflows.recovery.backed_up import BackedUpVersions
 
 
 def restore_zone(context: Context, name: str | None, gone: str | None) -> ReportView:
@@ -43,14 +51,22 @@ def restore_zone(context: Context, name: str | None, gone: str | None) -> Report
             _require_schema(change.target.image, backup)
             _require_silence(context)
             context.reporter.progress(f"reading the backup {backup.name}")
+            store, catalogue = open_disks(context, backup)
             for snapshot in backup.snapshots:
                 context.backups.check(snapshot)
+            for path in catalogue.sizes_kib:
+                store.find(path)
             # Reading it may have taken long, and a zone that was switched off may be back.
             _require_silence(context)
             if record is None:
                 _require_gone(context, backup, gone)
-            record = _load_first_server(change, backup, is_resumed=record is not None)
+            record = _load_first_server(
+                change, backup, store, catalogue, is_resumed=record is not None
+            )
         complete_zone(change)
+        # Another server than the first may have been elected.
+        context.mover.offer = BackedUpVersions(context).offer
+        context.mover.gather(observe(context))
         notes = _list_caveats(context, backup, record.strays)
         notes += change.verify_cloud(strict=True, retry="verify", notes=notes)
         title = f"zone {context.config.zone.name} restored from the backup {backup.name}"
@@ -128,7 +144,9 @@ def _require_gone(context: Context, backup: Backup, gone: str | None) -> None:
     restore.require_gone(name, used, unseen, is_sure=gone == name)
 
 
-def _load_first_server(change: Change, backup: Backup, *, is_resumed: bool) -> RestoreRecord:
+def _load_first_server(
+    change: Change, backup: Backup, store: DiskStore, catalogue: Catalogue, *, is_resumed: bool
+) -> RestoreRecord:
     """Create the machines, and put everything of the backup on the first one."""
     context, first = change.context, change.target.desired.specs("a")[0]
     note = restore_note(context.store)
@@ -139,13 +157,40 @@ def _load_first_server(change: Change, backup: Backup, *, is_resumed: bool) -> R
     note.save(record)
     context.reporter.note(f"loading the backup {backup.name} on {first.name}")
     source = restore.StoredDatabase(context.backups, backup, context.reporter.warn)
-    strays = restore.fill(make_step_context(context), context.frontends, source, first)
+    host = restore.fill(make_step_context(context), context.frontends, source, first)
+    _load_disks(context, store, catalogue, host)
+    strays = _protect(context, host)
     for stray in strays:
         context.reporter.warn(stray)
     change.lock.require()
     record = replace(record, phase="founding", strays=strays)
     note.save(record)
     return record
+
+
+def _load_disks(context: Context, store: DiskStore, catalogue: Catalogue, host: SshTarget) -> None:
+    """Give the machine what the leader had. Then the restored database judges each version."""
+    for copies in store.load(context.archives, catalogue, host):
+        context.archives.put_in_use(copies)
+    if catalogue.entries:
+        context.mover.settle(Machines(host, (host,)))
+
+
+def _protect(context: Context, host: SshTarget) -> tuple[str, ...]:
+    """Lock what the hypervisors use otherwise than the backup says, and describe it.
+
+    This precedes the server's start, which would show such a VM as powered off.
+    """
+    ssh, name = context.ssh, context.config.database.name
+    context.reporter.progress("asking the hypervisors which virtual machines they have")
+    seen = ask_hypervisors(ssh, host, name)
+    script = shell.script("node/database/write_session.sh", database=name)
+    with ExitStack() as closing:
+        # The other servers are seeded from this database, so they need no log record.
+        database = OldDatabases(ssh, [host], script, closing, has_log=False)
+        with database.limit(context.config.timeouts.seed_s):
+            protected = protecting.protect(database, protecting.read_usage(seen))
+    return (*compare_placements(seen), *protected)
 
 
 def _create_machines(change: Change, *, is_resumed: bool) -> tuple[str, ...]:
@@ -171,7 +216,7 @@ def _create_machines(change: Change, *, is_resumed: bool) -> tuple[str, ...]:
 def _list_caveats(context: Context, backup: Backup, strays: tuple[str, ...]) -> tuple[str, ...]:
     """What a restored zone may not know, a sentence each."""
     at, running = moment(backup.holds_until), _describe_operations(context.api, observe(context))
-    warning = "stop a virtual machine there before you start it here: two on one disk destroy it"
+    warning = 'to correct what is locked, see "Discarding the writes" in docs/rollback.md'
     return (
         f"it has every write that was acknowledged before {at} UTC (log index {backup.log_index})",
         f"the next {LOST_IDS} ids of virtual machines, images, networks and datastores are "

@@ -174,7 +174,7 @@ class FakeDisks:
                 self.before_call("copy", target.name)
                 machine = self._machine(target)
                 space = {"written_kib": self.size_kib, "free_kib": machine.disk_free_bytes >> 10}
-                require_space(copy.host, target, DATASTORE, **space)
+                require_space(copy.host.name, target, DATASTORE, **space)
                 if self._is_unchanged(copy) and not self.loses_copies:
                     arrived.append(Copy(target, DATASTORE, self._store_hidden(machine, copy.entry)))
         return arrived

@@ -22,7 +22,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from pathlib import Path
-from typing import Self
+from typing import IO, Self
 
 from onebaton import process, shell
 from onebaton.config.schema import SshConfig
@@ -146,7 +146,7 @@ class Ssh:
 
     @contextlib.contextmanager
     def pipe(
-        self, host: SshTarget, script: str, *, stdin: bool, timeout_s: float
+        self, host: SshTarget, script: str, *, stdin: bool | IO[bytes], timeout_s: float
     ) -> Iterator[Pipe]:
         """Start a bash script on a host for streaming; it is terminated after the block.
 

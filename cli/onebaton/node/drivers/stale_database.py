@@ -1,7 +1,7 @@
 """A database that is behind its cloud: after a restore, or a rollback that discards writes."""
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from onebaton import shell
@@ -73,6 +73,11 @@ def compare_placements(output: str) -> Iterator[str]:
             yield f"{machine.name} runs on {elsewhere}; OpenNebula expects it {where}"
         elif machine.runs and machine.host in asked and machine.host not in found[domain]:
             yield f"{machine.name} does not run on {machine.host}, where OpenNebula expects it"
+    yield from (
+        f"virtual machine {number} has later disks on {' and '.join(sorted(holders))}"
+        for number, holders in _find_moved_files(group_rows(output)).items()
+        if not found.get(f"one-{number}")
+    )
     for domain in sorted(found.keys() - known.keys()):
         # OpenNebula names its virtual machines one-ID.
         if domain.startswith("one-"):
@@ -89,6 +94,16 @@ class UnrecordedUse:
     macs: frozenset[str]
 
 
+def _find_moved_files(rows: Mapping[str, Sequence[Sequence[str]]]) -> dict[str, list[str]]:
+    """The hosts that have a VM's disks, by the id of each VM whose disks are expected elsewhere.
+
+    A start would overwrite these disks with older ones, or use the older ones instead.
+    """
+    holders = grouped((number, host) for number, host in rows.get("files", ()))
+    homes = rows.get("home", ())
+    return {vm: holders[vm] for vm, home in homes if vm in holders and home not in holders[vm]}
+
+
 def find_unrecorded_use(output: str) -> UnrecordedUse:
     rows = defaultdict(list, group_rows(output))
     hosts, asked = grouped((d, host) for d, host in rows["runs"]), {h for (h,) in rows["asked"]}
@@ -96,8 +111,11 @@ def find_unrecorded_use(output: str) -> UnrecordedUse:
     for number, name, host, state in rows["known"]:
         ids[domain := name or f"one-{number}"] = number
         found = {*hosts.get(domain, ())}
-        if found - {host} or (state == RUNNING and host in asked - found):
+        is_missed = state == RUNNING and host in asked - found
+        # A silent host may run any VM that no other host does.
+        if found - {host} or is_missed or (rows["silent"] and not found):
             vms.add(number)
+    vms |= _find_moved_files(rows).keys()
     # The snapshots of a file are in a directory beside it.
     users = grouped((path.partition(".snap/")[0], ids.get(d, "")) for d, path in rows["disk"])
     for number, source, recorded in rows["persistent"]:

@@ -1,7 +1,6 @@
 """The port ``Comparison``: names what a rollback discards, and protects the old database."""
 
-import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from contextlib import ExitStack
 from functools import cached_property
 
@@ -11,8 +10,8 @@ from onebaton.model.node import SshTarget
 from onebaton.node.drivers import stale_database
 from onebaton.node.migration.new_nodes import LONG_TIMEOUT_S
 from onebaton.node.raft import raft_log
-from onebaton.node.raft.row_sync import in_chunks
 from onebaton.rollback import protections, stale
+from onebaton.rollback.databases import protecting
 from onebaton.rollback.databases.machines import Machines
 from onebaton.rollback.databases.old_databases import OldDatabases
 from onebaton.rollback.databases.reading import (
@@ -21,14 +20,11 @@ from onebaton.rollback.databases.reading import (
     find_differing,
     narrow,
     read_pairs,
-    read_rows,
 )
-from onebaton.rollback.databases.written import key_of
 from onebaton.rollback.downgrade.chain import Chain
 from onebaton.rollback.model import Difference, Sides
 from onebaton.rollback.protections import Usage
 from onebaton.rollback.rows import Pair, Row
-from onebaton.util.lists import grouped
 from onebaton.zone.api import DOCUMENT_TYPE
 
 _COUNTERS = "SELECT tablename, last_oid FROM pool_control"
@@ -117,7 +113,7 @@ class SshComparison:
                     usage.add([self._ask_hypervisors()])
                 except OnebatonError as error:
                     notes.append(f"what the hypervisors use is not protected: {error.message}")
-            return (*notes, *self._lock(usage), *self._hold(usage))
+            return (*notes, *protecting.protect(self._all, usage))
 
     def _raise_counters(self, skipped: int) -> None:
         old = self._all
@@ -137,23 +133,4 @@ class SshComparison:
             return Usage()
         nodes = self._machines.nodes
         seen = stale_database.ask_hypervisors(nodes.ssh, self._sides.old[0], nodes.database.name)
-        used = stale_database.find_unrecorded_use(seen)
-        refs = (*(("vm_pool", vm) for vm in used.vms), *(("image_pool", i) for i in used.images))
-        return Usage(dict.fromkeys(refs, protections.USE), {*map(stale.read_mac, used.macs)})
-
-    def _lock(self, usage: Usage) -> Iterator[str]:
-        old = self._all
-        for name, ids in grouped(sorted(usage.locks)).items():
-            for chunk in in_chunks([*map(key_of, ids)]):
-                rows = read_rows(old.reader, old.pool(name), chunk)
-                for row in rows.values():
-                    yield protections.lock(row, usage.locks[name, int(row.id)], time.time())
-                old.write(old.pool(name), rows)
-
-    def _hold(self, usage: Usage) -> Iterator[str]:
-        old, table = self._all, self._all.pool("network_pool")
-        for chunk in in_chunks(old.reader.list_keys(table) if usage.macs else []):
-            rows = read_rows(old.reader, table, chunk)
-            notes = {key: protections.hold_leases(row, usage.macs) for key, row in rows.items()}
-            old.write(table, {key: row for key, row in rows.items() if notes[key]})
-            yield from filter(None, notes.values())
+        return protecting.read_usage(seen)
