@@ -68,7 +68,8 @@ def recover(
         Option(
             metavar="NAME",
             help="Put this version of a disk or an image in use, although it may be outdated. "
-            "`doctor` lists the names and dates. Can be repeated.",
+            "`doctor` lists the names and dates, and `recover` those in the backup. Can be "
+            "repeated.",
         ),
     ] = None,
     discard_copy: Annotated[
@@ -92,15 +93,15 @@ def recover(
     """Repair the zone after a fault: stopped servers, differing data, interrupted operations.
 
     If the zone has no quorum, it starts the servers that have merely stopped. It compares the
-    servers' databases, and repairs the rows that a skipped log record explains. It asks about any
-    other row, and saves every version that it replaces.
+    servers' databases, proposes the right version of each row that differs, and saves every version
+    that it replaces. After a skipped write, it looks for addresses and ports that two VMs have.
 
     It delivers the results of drivers that have outlived a planned leader change, and gives the
     leader the current disks and images from the other front-ends. Then it inspects the hosts and
     datastores of each VM, image, backup job and service that a former leader left in a transient
     state. Operations of the present leader are not touched. onebaton asks before it acts on an
-    operation that began more than a day ago. The exit status is 1 if a row, an operation or a disk
-    needs your decision.
+    operation that began more than a day ago. The exit status is 0 only if the zone is whole: it is
+    1 if a server could not be compared, or if a row, an operation or a disk needs your decision.
     """
     chosen = use_copy or (), discard_copy or (), use_row or ()
     return Answer(usecases.recover.recover(call.obj, *chosen))

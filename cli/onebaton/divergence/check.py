@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field, replace
 
 from onebaton.divergence.examination import examine
-from onebaton.divergence.model import Examination, Row
+from onebaton.divergence.model import NOTHING_SETTLED, Examination, Settled
 from onebaton.divergence.ports import Databases
 from onebaton.errors import OnebatonError
 from onebaton.model.node import SshTarget
@@ -58,7 +58,7 @@ class DivergenceCheck:
         return self._add_results(world)
 
     def examine(
-        self, world: World, settled: Collection[Row] = (), earlier: Examination | None = None
+        self, world: World, settled: Settled = NOTHING_SETTLED, earlier: Examination | None = None
     ) -> Examination:
         witnesses = _list_witnesses(world)
         following = [member.host for member in witnesses if member.health is Health.HEALTHY]
@@ -74,7 +74,7 @@ class DivergenceCheck:
         hosts: Sequence[SshTarget],
         zone_size: int,
         following: Collection[SshTarget] = (),
-        settled: Collection[Row] = (),
+        settled: Settled = NOTHING_SETTLED,
         earlier: Examination | None = None,
     ) -> Examination:
         """Compare the servers on these machines, the leader's first. An error is a result too."""

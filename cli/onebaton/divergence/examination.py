@@ -13,7 +13,18 @@ from typing import TypeVar
 
 from onebaton.concurrency.parallel import on_all
 from onebaton.divergence.history import History, Wanted, name_row
-from onebaton.divergence.model import Entry, Examination, Logged, Record, Row, Verb, Version
+from onebaton.divergence.model import (
+    COUNTS,
+    NOTHING_SETTLED,
+    Entry,
+    Examination,
+    Logged,
+    Record,
+    Row,
+    Settled,
+    Verb,
+    Version,
+)
 from onebaton.divergence.ports import Databases, Snapshot
 from onebaton.divergence.rules import Evidence, judge, was_overwritten
 from onebaton.divergence.statements import parse
@@ -38,14 +49,13 @@ def examine(
     reporter: Reporter,
     *,
     following: Collection[SshTarget] = (),
-    settled: Collection[Row] = (),
+    settled: Settled = NOTHING_SETTLED,
     earlier: Examination | None = None,
 ) -> Examination:
     """Compare those of the servers that can be read.
 
     :param hosts: the leader's comes first.
     :param following: these are given a moment to reach the leader's record.
-    :param settled: the operator has decided on the overwritten writes to these rows.
     :param earlier: the examination that a repair has just followed. If it was complete, only its
         rows and those of marked records are read.
     """
@@ -84,7 +94,7 @@ class _Comparison:
     def first(self) -> Snapshot:
         return next(iter(self.snapshots.values()))
 
-    def run(self, settled: Collection[Row], earlier: Examination | None) -> Examination:
+    def run(self, settled: Settled, earlier: Examination | None) -> Examination:
         self._leave_out_strangers()
         marked = {host.name: own.list_marked() for host, own in self.snapshots.items()}
         marks = {name: tuple(record.index for record in own) for name, own in marked.items()}
@@ -177,7 +187,7 @@ class _Comparison:
                 versions[name] = entry.write.apply(versions[name])
 
     def _collect(
-        self, versions: Versions, marked: Mapping[str, Sequence[Record]], settled: Collection[Row]
+        self, versions: Versions, marked: Mapping[str, Sequence[Record]], settled: Settled
     ) -> list[Evidence]:
         wanted, skippers = Wanted(versions), {row: set[str]() for row in versions}
         skipped: dict[tuple[Row, int], Entry] = {}
@@ -190,24 +200,22 @@ class _Comparison:
                     columns[row] |= entry.write.values.keys()
         known = {row: next(filter(None, own.values()), None) for row, own in versions.items()}
         logged = self.history.find_versions(known, columns)
-        open_writes = [(row, entry) for (row, _), entry in skipped.items() if row not in settled]
+        writes = [(row, entry) for (row, _), entry in skipped.items()]
+        later = self.history.find_neighbours(writes)
+        doubtful = [(r, e) for r, e in writes if was_overwritten(None, e, later.get((r, e.index)))]
+        undecided = [(row, entry) for row, entry in doubtful if row not in settled.chosen]
+        previous = self.history.find_neighbours(undecided, backwards=True)
         lost = {
             row: Logged(entry.index, entry.write.impose(known[row]))
-            for row, entry in self._list_overwritten(open_writes)
-        }
-        return [
-            Evidence(row, own, frozenset(skippers[row]), logged.get(row), lost.get(row))
-            for row, own in versions.items()
-        ]
-
-    def _list_overwritten(self, skipped: Sequence[tuple[Row, Entry]]) -> list[tuple[Row, Entry]]:
-        later = self.history.find_neighbours(skipped)
-        doubtful = [(r, e) for r, e in skipped if was_overwritten(None, e, later.get((r, e.index)))]
-        previous = self.history.find_neighbours(doubtful, backwards=True)
-        return [
-            (row, entry)
-            for row, entry in doubtful
+            for row, entry in undecided
             if was_overwritten(previous.get((row, entry.index)), entry, later[row, entry.index])
+        }
+        uncounted = {row for row, _ in doubtful if row.table in COUNTS} - settled.recounted
+        return [
+            Evidence(
+                row, own, frozenset(skippers[row]), logged.get(row), lost.get(row), row in uncounted
+            )
+            for row, own in versions.items()
         ]
 
 

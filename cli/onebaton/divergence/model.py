@@ -12,6 +12,9 @@ Values = Mapping[str, bytes | None]
 Version = Values | None
 #: In a choice, this stands for the version that the log has.
 LOG = "log"
+#: These tables keep all leases, VNC ports or used quotas of an object in one value. So their rows
+#: do not show whether a later write has kept an earlier one.
+COUNTS = ("network_pool", "cluster_vnc_bitmap", "user_quotas", "group_quotas")
 
 
 @dataclass(frozen=True, order=True, slots=True)
@@ -106,6 +109,8 @@ class Cause(Enum):
     #: Users have changed the row on a leader that had skipped a write to it.
     OVERWRITTEN = auto()
     UNCLEAR = auto()
+    #: The servers agree, but a leader that had skipped a write may have made this count.
+    UNCOUNTED = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,6 +135,21 @@ class Difference:
     def sources(self) -> dict[str, Version]:
         """The versions that an operator can choose from."""
         return {**self.versions, **({LOG: self.logged.version} if self.logged else {})}
+
+
+@dataclass(frozen=True, slots=True)
+class Settled:
+    """The doubts that ``recover`` has removed in this run.
+
+    :param chosen: the operator has decided on the overwritten writes to these rows.
+    :param recounted: ``onedb fsck`` has checked these rows.
+    """
+
+    chosen: frozenset[Row] = frozenset()
+    recounted: frozenset[Row] = frozenset()
+
+
+NOTHING_SETTLED = Settled()
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,7 +3,7 @@
 A leader that was cut off applies its own records that the zone has never accepted, and skips as
 many of its successor's (docs/opennebula.md, "A leader that is cut off"). It marks those that it
 skips. Its own leave no trace. So a server with N skipped records can be wrong in their rows, and in
-up to N *stray* rows. Only these differences are repaired without a question.
+up to N *stray* rows. Only for these differences is the right version known.
 """
 
 from collections import Counter
@@ -24,6 +24,7 @@ class Evidence:
     :param skippers: the servers that have marked a record which writes this row.
     :param logged: what the log's last records make of it.
     :param overwritten: a skipped write that a later one has undone.
+    :param is_uncounted: a later write may have undone one in a table of ``COUNTS``.
     """
 
     row: Row
@@ -31,6 +32,7 @@ class Evidence:
     skippers: frozenset[str] = frozenset()
     logged: Logged | None = None
     overwritten: Logged | None = None
+    is_uncounted: bool = False
 
     def list_others(self, version: Version) -> frozenset[str]:
         return frozenset(server for server, own in self.versions.items() if own != version)
@@ -119,10 +121,11 @@ def _judge_row(
     if row.overwritten is not None:
         return result(Cause.OVERWRITTEN, suspects=differing | row.skippers, logged=row.overwritten)
     wrong = row.list_others(found[0]) if found else differing
+    # If one of them has applied the record, the record has had this result.
+    if not differing and wrong and row.skippers >= row.versions.keys():
+        return result(Cause.UNCLEAR, suspects=wrong)
     if not differing:
-        # If one of them has applied the record, the record has had this result.
-        is_lost = bool(wrong) and row.skippers >= row.versions.keys()
-        return result(Cause.UNCLEAR, suspects=wrong) if is_lost else None
+        return result(Cause.UNCOUNTED, suspects=row.skippers) if row.is_uncounted else None
     if found and wrong <= row.skippers | excused:
         return result(Cause.SKIPPED, proposed=found[0], suspects=wrong)
     if leader in row.skippers | proven and (leader in wrong or not found):

@@ -16,6 +16,7 @@ _CAUSES = {
     Cause.SKIPPED: "a skipped log record explains the difference",
     Cause.UNEXPLAINED: "no skipped log record explains the difference",
     Cause.OVERWRITTEN: "it was changed after a server had skipped a write to it, which the log has",
+    Cause.UNCOUNTED: "its leases, ports or quotas may lack a write that a server has skipped",
     Cause.UNCLEAR: "the log does not show which version is right",
 }
 
@@ -32,16 +33,19 @@ def _describe(difference: Difference) -> Iterator[str]:
     names = (value for own in existing.values() for path, value in own if path.upper() == "NAME")
     name = next((f" ({_show('NAME', [value])})" for value in names), "")
     yield f"{difference.row}{name}: {_CAUSES[difference.cause]}"
+    if difference.cause in (Cause.SKIPPED, Cause.UNEXPLAINED):
+        holders = [source for source, own in sources.items() if own == difference.proposed]
+        yield f"  proposed: the version of {', '.join(holders)}"
     if lacking := [source for source in sources if source not in existing]:
         yield f"  it is missing in: {', '.join(lacking)}"
     paths = _list_differing([*existing.values()])
     for path in paths[:MAX_ATTRIBUTES]:
-        holders = grouped((_list_values(own, path), source) for source, own in existing.items())
-        parts = (f"{', '.join(own)}: {_show(path, values)}" for values, own in holders.items())
+        by_value = grouped((_list_values(own, path), source) for source, own in existing.items())
+        parts = (f"{', '.join(own)}: {_show(path, values)}" for values, own in by_value.items())
         yield f"  {path}: {'; '.join(parts)}"
     if len(paths) > MAX_ATTRIBUTES:
         yield f"  and {len(paths) - MAX_ATTRIBUTES} more attributes"
-    elif not paths and not lacking:
+    elif not paths and not lacking and difference.cause is not Cause.UNCOUNTED:
         yield "  its attributes are equal, but their order, formatting or copies in columns differ"
 
 

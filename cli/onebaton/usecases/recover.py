@@ -17,6 +17,7 @@ from onebaton.util.plural import plural
 from onebaton.views import ReportView
 from onebaton.workflows.change.change import Change, begin_change, require_no_clone
 from onebaton.workflows.observation import observe, observe_uncompared
+from onebaton.workflows.recovery.backed_up import BackedUpVersions
 from onebaton.workflows.recovery.equalize import Equalizer, parse_choices
 from onebaton.workflows.recovery.stopped_zone import start_stopped_zone
 
@@ -30,7 +31,8 @@ def recover(
     """
     require_no_clone(context, "the hypervisors")
     with begin_change(context, "recover") as change:
-        world = _observe_serving(change)
+        world, backed_up = _observe_serving(change), BackedUpVersions(context)
+        context.mover.offer = backed_up.offer
         equalizer = Equalizer(change, world, parse_choices(rows, world))
         with change.reporting_failure(notes=equalizer.notes):
             if len(world.members) > 1 or leader_of(world).passed_over is not None:
@@ -38,9 +40,14 @@ def recover(
             world = observe(context)
             # A question about a follower's data does not keep users' operations waiting.
             if equalizer.failure is None or not any(check_data(leader_of(world))):
-                _recover_operations(change, world, use, discard)
+                _recover_operations(change, world, backed_up, use, discard)
             if equalizer.failure is not None:
                 raise equalizer.failure
+            change.recovery.require_decided()
+            equalizer.require_all_compared()
+            if context.config.zone.federation is not None:
+                # This sends the master's users and groups to the slaves in which they differ.
+                change.verify_federation(equalizer.notes)
         result = "recovered" if change.recorder.steps else "no operation was interrupted"
         title = f"zone {context.config.zone.name}: {result}"
         return change.report(title, notes=equalizer.notes, nothing=equalizer.notes)
@@ -65,7 +72,11 @@ def _observe_serving(change: Change) -> World:
 
 
 def _recover_operations(
-    change: Change, world: World, use: Sequence[str], discard: Sequence[str]
+    change: Change,
+    world: World,
+    backed_up: BackedUpVersions,
+    use: Sequence[str],
+    discard: Sequence[str],
 ) -> None:
     context, origins = change.context, [Origin.FORMER]
     require_sound_leader(world, change.resume_command)
@@ -80,6 +91,7 @@ def _recover_operations(
     machines = Machines.of(world, leader_of(world).host)
     choices = Choices(context.mover, machines, lambda question: context.confirm(question, ""))
     for name in use:
+        backed_up.bring(name, machines)
         choices.use(name)
     if discard:
         choices.discard(discard)

@@ -41,7 +41,9 @@ if [ "$mode" = once ]; then
 fi
 
 cd /var/lib/one || exit
-ONE_DB_PASSWORD=$(cat /var/lib/onebaton/db-password)
+# An adopted machine has it only in oned.conf.
+ONE_DB_PASSWORD=$(cat /var/lib/onebaton/db-password 2>/dev/null ||
+  sed -n -E 's/^[^#]*PASSWD *= *"([^"]+)".*/\1/p' /etc/one/oned.conf | sed -n 1p)
 export ONE_DB_PASSWORD ONE_XMLRPC=$endpoint
 out=$(mktemp)
 trap 'rm -f "$out" "$out.peak" "$out.rb"' EXIT

@@ -19,12 +19,13 @@ from onebaton.errors import StepFailedError
 from onebaton.model.cutover import ONEDB_TIMEOUT_S
 from onebaton.model.node import SshTarget
 from onebaton.node.database.mariadb import derive_name
-from onebaton.node.migration import onedb_output
+from onebaton.node.migration import onedb_output, shared_addresses
 from onebaton.node.migration.new_nodes import LONG_TIMEOUT_S, SHOWN_LINES, NewNodes
 from onebaton.util.lists import grouped
 
 #: One finds, the next confirms and repairs, the third verifies. The others are for changed rows.
 ROUNDS = 5
+VNC_PORTS = "cluster_vnc_bitmap"
 #: Table and key of the objects that hold counters and leases, by their word in a finding.
 _TABLES = {
     "host": ("host_pool", "oid"),
@@ -33,11 +34,13 @@ _TABLES = {
     "datastore": ("datastore_pool", "oid"),
     "user": ("user_quotas", "user_oid"),
     "group": ("group_quotas", "group_oid"),
+    "cluster": (VNC_PORTS, "id"),
 }
 #: The object whose counter, list or lease is wrong. Other errors need several rows changed at once.
 _SUBJECT = re.compile(
     r"(user|group) (\d+) (?:\(.*\) )?quotas:"
     r"|(host|image|vnet) (\d+) (?:\w+ has |has \d+ used leases|AR \d+ has leased )"
+    r"|(cluster) (\d+) has not the proper reserved VNC ports"
     r"|(?:VM|image) \d+ is (?:in|missing from) (host|image|datastore) (\d+) \w+ id list",
     re.IGNORECASE,
 )
@@ -47,6 +50,10 @@ class Row(NamedTuple):
     table: str
     key: str
     id: int
+
+    @property
+    def column(self) -> str:
+        return "map" if self.table == VNC_PORTS else "body"
 
 
 def subject_of(finding: str) -> Row | None:
@@ -65,8 +72,8 @@ def by_subject(findings: Iterable[str]) -> dict[Row, set[str]]:
 def replace_sql(row: Row, digest: str, body: bytes) -> str:
     """Replace a row's body, unless it no longer has this MD5 digest."""
     return (
-        f"UPDATE {row.table} SET body = UNHEX('{body.hex()}') "
-        f"WHERE {row.key} = {row.id} AND MD5(body) = '{bytes.fromhex(digest).hex()}'"
+        f"UPDATE {row.table} SET {row.column} = UNHEX('{body.hex()}') "
+        f"WHERE {row.key} = {row.id} AND MD5({row.column}) = '{bytes.fromhex(digest).hex()}'"
     )
 
 
@@ -93,6 +100,11 @@ class Repairer:
     def check(self, host: SshTarget) -> tuple[str, ...]:
         """The findings of fsck; nothing is changed."""
         return self._fsck(host, "fsck --dry -v", self.nodes.database.name)
+
+    def list_shared_addresses(self, host: SshTarget) -> list[str]:
+        what, database = "reading the addresses of the VMs", self.nodes.own(host)
+        rows = database.rows(shared_addresses.QUERY, what=what, timeout_s=LONG_TIMEOUT_S)
+        return [*shared_addresses.describe_shared(rows)]
 
     def repair(self, host: SshTarget, only: Collection[Row] | None = None) -> Repaired:
         seen: dict[str, None] = {}
@@ -131,9 +143,9 @@ class Repairer:
         if not rows:
             return {}
         statements = (
-            f"SELECT '{table}', '{key}', {key}, MD5(body), HEX(body) FROM {table} "
-            f"WHERE {key} = {oid}"
-            for table, key, oid in rows
+            f"SELECT '{row.table}', '{row.key}', {row.key}, MD5({row.column}), HEX({row.column}) "
+            f"FROM {row.table} WHERE {row.key} = {row.id}"
+            for row in rows
         )
         found = self.nodes.open_database(host, self._copy).rows(
             ";\n".join(statements), what="reading rows to repair", timeout_s=LONG_TIMEOUT_S

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from onebaton.model.finding import Finding
-from onebaton.node.migration.repair import subject_of
+from onebaton.node.migration.repair import VNC_PORTS, subject_of
 from onebaton.rollback.exemptions import name_item, offer
 from onebaton.util.lists import name_some
 
@@ -54,7 +54,8 @@ def is_usual(line: str) -> bool:
 
 def judge(usual: Sequence[str], inherited: Sequence[str], others: Sequence[str]) -> FsckResult:
     """Judge the findings. ``others`` are those that only the converted database has."""
-    counters = [line for line in others if subject_of(line) is not None]
+    # The old release would give a port out twice before anybody could correct it.
+    counters = [line for line in others if (row := subject_of(line)) and row.table != VNC_PORTS]
     obstacles = [_describe(line) for line in others if line not in counters]
     return FsckResult(obstacles, inherited, [*_write_notes(usual, counters)])
 

@@ -9,7 +9,7 @@ from functools import partial
 
 from onebaton.config.inventory import covers
 from onebaton.divergence.findings import describe_data
-from onebaton.divergence.model import LOG, Cause, Difference, Examination, Row
+from onebaton.divergence.model import LOG, Cause, Difference, Examination, Row, Settled
 from onebaton.divergence.repair import Decision, RowWriter, list_replaced
 from onebaton.divergence.wording import describe_all
 from onebaton.errors import InterruptedRunError, OnebatonError, StepFailedError, UsageError
@@ -20,6 +20,7 @@ from onebaton.util.lists import name_some
 from onebaton.util.plural import plural
 from onebaton.views import StepRow
 from onebaton.workflows.change.change import Change
+from onebaton.workflows.recovery.recount import recount
 
 STEP_ID = "rows:repair"
 #: In the state, for the versions that were replaced.
@@ -28,6 +29,9 @@ SAVED = "replaced-rows"
 MAX_REPAIRS = 3
 #: ``oned`` keeps these tables in memory.
 _READ_AT_START = ("acl", "system_attributes", "zone_pool")
+#: One answer settles all rows with these causes.
+_PROPOSED = (Cause.SKIPPED, Cause.UNEXPLAINED)
+_UNREAD = "its database cannot be read"
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,6 +70,8 @@ class Equalizer:
     failure: OnebatonError | None = None
     _repairs: Counter[Row] = field(default_factory=Counter)
     _settled: set[Row] = field(default_factory=set)
+    _recounted: set[Row] = field(default_factory=set)
+    _uncompared: dict[str, str] = field(default_factory=dict)
     _unclear: set[Row] = field(default_factory=set)
     _is_declined: bool = False
 
@@ -78,9 +84,10 @@ class Equalizer:
                 problem = found.unsure.get(leader, "its database does not answer")
                 unread = [*describe_data(leader, Comparison(problem=problem))]
                 refuse_if_any(self.world.zone.name, unread, retry_command=self._command)
-            if not (decisions := [*self._decide(found.differences)]):
+            if decisions := [*self._decide(found.differences)]:
+                self._write(decisions, found.index, f"{SAVED}/{self.change.run}-{number}.sql")
+            elif not self._recount(found.differences):
                 break
-            self._write(decisions, found.index, f"{SAVED}/{self.change.run}-{number}.sql")
             found = self._examine(found)
         self.change.lock.require()
         cleared = context.divergence.clear_marks()
@@ -95,7 +102,8 @@ class Equalizer:
 
     def _examine(self, earlier: Examination | None) -> Examination:
         """An unclear row stays so, although the repair of other rows removes the doubt's reason."""
-        found = self.change.context.divergence.examine(self.world, self._settled, earlier)
+        settled = Settled(frozenset(self._settled), frozenset(self._recounted))
+        found = self.change.context.divergence.examine(self.world, settled, earlier)
         self._unclear |= {one.row for one in found.differences if one.cause is Cause.UNCLEAR}
         differences = (
             replace(one, cause=Cause.UNCLEAR) if one.row in self._unclear else one
@@ -107,19 +115,47 @@ class Equalizer:
     def _command(self) -> str:
         return self.change.resume_command
 
+    def require_all_compared(self) -> None:
+        if self._uncompared:
+            raise StepFailedError(
+                f"{', '.join(self._uncompared)} could not be compared, and may lack writes",
+                details=[f"{name}: {why}" for name, why in self._uncompared.items()],
+                resolution="Everything else is recovered. Start the machine and its MariaDB, or "
+                f"`onebaton replace` a node that is lost. Then run: {self._command}",
+            )
+
     def _decide(self, differences: Sequence[Difference]) -> Iterator[Decision]:
+        """Nothing is replaced unasked: an edit by hand looks like the effect of a skipped write."""
         proposed = []
         for difference in differences:
-            if self._repairs[difference.row] >= MAX_REPAIRS:
+            if self._repairs[difference.row] >= MAX_REPAIRS or difference.cause is Cause.UNCOUNTED:
                 continue
-            if difference.cause is Cause.SKIPPED:
-                yield difference, difference.proposed
-            elif (choice := self._find_choice(difference)) is not None:
+            if (choice := self._find_choice(difference)) is not None:
                 yield difference, difference.sources[choice.source]
-            elif difference.cause is Cause.UNEXPLAINED:
+            elif difference.cause in _PROPOSED:
                 proposed.append(difference)
         if proposed and self._is_agreed(proposed):
             yield from ((difference, difference.proposed) for difference in proposed)
+
+    def _recount(self, differences: Sequence[Difference]) -> bool:
+        """Check the counts once the servers agree; returns whether that has removed a doubt."""
+        if not differences or any(one.cause is not Cause.UNCOUNTED for one in differences):
+            return False
+        self.change.lock.require()
+        if not all(map(self._find_choice, differences)):
+            try:
+                self.notes += recount(self.change.context, self.world, self._command)
+            except OnebatonError as error:
+                leader = leader_of(self.world).host.name
+                rows = (shlex.quote(f"{one.row}@{leader}") for one in differences)
+                keep = " ".join(f"--use-row {row}" for row in rows)
+                error.resolution = (
+                    f"{error.resolution}\nTo keep the counts as they are, add: {keep}"
+                )
+                self.failure = error
+                return False
+        self._recounted |= {difference.row for difference in differences}
+        return True
 
     def _find_choice(self, difference: Difference) -> Choice | None:
         usable = (choice for choice in self.choices if choice.source in difference.sources)
@@ -128,20 +164,19 @@ class Equalizer:
     def _is_agreed(self, proposed: Sequence[Difference]) -> bool:
         if self._is_declined:
             return False
-        context, leader = self.change.context, leader_of(self.world).host.name
+        context = self.change.context
         for text in describe_all(proposed):
             context.reporter.note(text)
-        rows = plural(len(proposed), "row")
         try:
-            context.confirm(f"give all servers the leader's version of {rows}, from {leader}", "")
+            context.confirm(
+                f"give all servers the proposed version of {plural(len(proposed), 'row')}", ""
+            )
         except (UsageError, InterruptedRunError):
             self._is_declined = True
         return not self._is_declined
 
     def _write(self, decisions: Sequence[Decision], index: int, key: str) -> None:
         context, leader = self.change.context, leader_of(self.world)
-        for text in describe_all([one for one, _ in decisions if one.cause is Cause.SKIPPED]):
-            context.reporter.note(text)
         self.change.lock.require()
         context.store.write(key, list_replaced(decisions).encode())
         self.notes.append(f"the replaced versions are saved in {context.config.state}/{key}")
@@ -158,9 +193,13 @@ class Equalizer:
     def _conclude(self, found: Examination) -> None:
         for member in self.world.members:
             name = member.host.name
-            if problem := found.unsure.get(name, "" if name in found.marks else member.problem):
-                self.notes.append(f"{name} was not compared completely: {problem}")
+            if problem := found.unsure.get(
+                name, "" if name in found.marks else member.problem or _UNREAD
+            ):
+                self._uncompared[name] = problem
         left = found.differences
+        if self.failure is not None:
+            return
         if stuck := [one for one in left if self._repairs[one.row] >= MAX_REPAIRS]:
             self.failure = self._explain_stuck(stuck)
         elif left:
@@ -174,17 +213,18 @@ class Equalizer:
                 f"and drop them on all servers. Then run: {self._command}",
             )
 
-    def _explain_questions(self, left: Sequence[Difference]) -> OnebatonError:
+    def _explain_questions(self, differences: Sequence[Difference]) -> OnebatonError:
+        left = [one for one in differences if one.cause is not Cause.UNCOUNTED]
         leader = leader_of(self.world).host.name
         choose = f"{self._command} --use-row {shlex.quote(f'{left[0].row}@{leader}')}"
         resolution = (
             f"Choose a version for each row, by its server or by `{LOG}`; `*` matches several "
             f"rows. For instance: `{choose}`."
         )
-        if all(difference.cause is Cause.UNEXPLAINED for difference in left):
+        if all(difference.cause in _PROPOSED for difference in left):
             resolution = (
-                f"Users have seen the versions of the leader {leader}. To keep these: "
-                f"`{self._command} --yes`. To choose others, see --use-row."
+                f"To give all servers the proposed versions: `{self._command} --yes`. To choose "
+                "others, see --use-row."
             )
         return StepFailedError(
             f"the servers' data need your decision in {plural(len(left), 'row')}",
