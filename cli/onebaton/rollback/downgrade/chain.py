@@ -107,7 +107,8 @@ class Chain:
                 with original.edit() as root:
                     remove(root, one.omitted)
         for path in list_differences(pair.old, original):
-            if reasons := [one for one in declared if re.fullmatch(one.paths, path)]:
+            matching = (one for one in declared if re.fullmatch(one.paths, path))
+            if reasons := [one for one in matching if one.applies(pair.row, path)]:
                 found += reasons
             else:
                 undeclared.append(path or "the whole row")

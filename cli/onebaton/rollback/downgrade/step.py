@@ -81,12 +81,14 @@ class Declared:
     :param effect: for the report; empty if nothing of it is visible to users.
     :param omitted: an XPath of elements that are dropped whole. They are removed before the
         comparison, because the paths of their siblings depend on them.
+    :param applies: whether the new release's row may differ at a path that matches.
     """
 
     tables: tuple[str, ...]
     paths: str
     effect: str
     omitted: str = ""
+    applies: Callable[[Row, str], bool] = lambda _row, _path: True
 
 
 Convert = Callable[[Subject], None]

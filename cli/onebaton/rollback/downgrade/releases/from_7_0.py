@@ -75,7 +75,12 @@ STEP = Downgrade(
             r"TEMPLATE(/(FIREEDGE/)?LABELS.*)?",
             "labels become lists; removed ones return, and those on others' objects are lost",
         ),
-        Declared(("user_pool", "group_pool"), web_settings.PATHS, ""),
+        Declared(
+            ("user_pool", "group_pool"),
+            web_settings.PATHS,
+            "",
+            applies=web_settings.is_no_own_setting,
+        ),
         Declared(_LABELLED, "(short_body/)?(USER_)?TEMPLATE(/LABELS)?", ""),
     ),
     features=(
