@@ -94,7 +94,7 @@ def check_sudoers(
         for name, found in inspections.items()
         for fate, path in found.edited
         if found.denied and fate == "kept" and path.startswith("/etc/sudoers")
-        if not is_accepted(path, accepted)
+        if not is_accepted(f"sudoers:{path}", accepted)
     )
     for path, names in hosts.items():
         yield Finding(
@@ -102,8 +102,9 @@ def check_sudoers(
             f"the edited {path} on {abridge(names)} would break the new drivers",
             f"it is kept, so oneadmin could not run {name_some(inspections[names[0]].denied, 8)}",
             "Restore the packaged file, and put your own rules into another file in "
-            f"/etc/sudoers.d. If you deny these commands on purpose: --accept-loss {path}. {SKIP}",
-            loss=path,
+            f"/etc/sudoers.d. If you deny these commands on purpose: --accept-loss "
+            f"sudoers:{path}. {SKIP}",
+            loss=f"sudoers:{path}",
         )
 
 

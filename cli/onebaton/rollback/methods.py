@@ -8,7 +8,7 @@ from typing import ClassVar
 from onebaton.cutover.downtime import timed
 from onebaton.cutover.new_leader import stop_and_mask_all
 from onebaton.cutover.old_generation import OldGeneration
-from onebaton.errors import OnebatonError
+from onebaton.errors import OnebatonError, RefusedError
 from onebaton.model.cutover import CutoverRecord, CutoverState, RollbackMethod, RollbackProgress
 from onebaton.model.facts import Unknown
 from onebaton.model.node import SshTarget
@@ -107,14 +107,30 @@ class Method:
 
 @dataclass(frozen=True)
 class DiscardWrites(Method):
-    """The rollback that discards the writes since the cut."""
+    """The rollback that discards the writes since the cut.
+
+    :param is_asked_for: this run has ``--discard-writes``. Without it, it may only finish one whose
+        new servers have stopped.
+    """
 
     kind = RollbackMethod.DISCARD
     result = "the writes since the cut discarded"
     reversal: Reversal
+    is_asked_for: bool
+    resume_command: str
+
+    def require_permission(self, world: World, record: CutoverRecord) -> None:
+        if is_undecided(world, record) and not self.is_asked_for:
+            raise RefusedError(
+                "the interrupted rollback would discard the writes since the cut",
+                details=["the new servers still serve, so users may have written more"],
+                resolution=f"To resume it: {self.resume_command}",
+            )
 
     @contextmanager
     def switching(self, switch: Switch) -> Iterator[Sequence[str]]:
+        # A new leader may have returned since the command began.
+        self.require_permission(switch.world, switch.record)
         sides = switch.sides
         with self.reversal.compare(sides) as comparison, ExitStack() as afterwards:
             # In the downtime, only what was written after this comparison is read.

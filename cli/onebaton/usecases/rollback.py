@@ -193,16 +193,12 @@ def _choose_method(
         )
     if kind is RollbackMethod.RESTART:
         return Method()
+    resume_command = context.options.command_line("rollback --discard-writes")
+    method = DiscardWrites(context.reversal, discard, resume_command)
+    method.require_permission(world, record)
     if is_undecided(world, record):
-        if not discard:
-            raise RefusedError(
-                "the interrupted rollback would discard the writes since the cut",
-                details=["the new servers still serve, so users may have written more"],
-                resolution="To resume it: "
-                + context.options.command_line("rollback --discard-writes"),
-            )
         _show_losses(context, world, record)
-    return DiscardWrites(context.reversal)
+    return method
 
 
 def _show_losses(context: Context, world: World, record: CutoverRecord) -> None:
