@@ -7,6 +7,7 @@ epoch, in UTC; ``None`` means that something was not observed.
 from dataclasses import dataclass
 from typing import Literal
 
+from onebaton.errors import Status
 from onebaton.model.finding import Finding
 
 #: How a run ended. stopped: after the stage of ``--until``; waiting: for an approval; unfinished:
@@ -333,6 +334,10 @@ class AssessmentView:
     rows: tuple[AssessmentRow, ...]
     workloads: WorkloadsView
 
+    @property
+    def exit_status(self) -> Status:
+        return Status.REFUSED if self.blocked else Status.OK
+
 
 @dataclass(frozen=True, slots=True)
 class RollbackView:
@@ -345,3 +350,7 @@ class RollbackView:
     warnings: tuple[Finding, ...] = ()
     not_proved: tuple[Finding, ...] = ()
     duration_s: float | None = None
+
+    @property
+    def exit_status(self) -> Status:
+        return Status.OK if self.keeps_writes else Status.REFUSED

@@ -416,7 +416,7 @@ def test_the_check_of_a_rollback_estimates_its_duration_with_the_waves():
         tool, _ = make(count)
         for command in (tool.roll, tool.rollback, tool.roll):
             command()
-        return check_rollback(tool._context())[0].duration_s
+        return check_rollback(tool._context()).duration_s
 
     assert CHECKS_S < estimate(1) < estimate(12)
 

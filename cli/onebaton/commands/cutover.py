@@ -65,7 +65,7 @@ def rollback(
             "--check cannot be combined with --discard-writes", resolution="Leave one out."
         )
     if check:
-        return Answer(*usecases.rollback_check.check_rollback(call.obj))
+        return Answer(usecases.rollback_check.check_rollback(call.obj))
     return Answer(usecases.rollback.roll_back(call.obj, discard=discard_writes))
 
 

@@ -7,7 +7,7 @@ import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, Literal, TypeVar
+from typing import TYPE_CHECKING, Annotated, Any, Literal, Protocol, TypeVar, runtime_checkable
 
 import typer
 from typer.core import TyperCommand, TyperGroup
@@ -139,13 +139,22 @@ class _Invocation:
     json: bool
 
 
+@runtime_checkable
+class Judged(Protocol):
+    """A view that says whether something is wrong. Its text and its JSON show the same fields."""
+
+    @property
+    def exit_status(self) -> Status: ...
+
+
 @dataclass(frozen=True, slots=True)
 class Answer:
     """The result of a command.
 
     :param shown: a view, a line, a file's content, lines as they come, or a function whose view is
         refreshed until ^C.
-    :param ends: the exit status, or an error that is shown after the result.
+    :param ends: the exit status, or an error that is shown after the result. A ``Judged`` view
+        needs none.
     :param empty: shown in place of an empty table.
     :param is_endless: ^C is the way to end it, and no failure.
     :param is_detailed: as with ``--verbose``.
@@ -217,7 +226,8 @@ def _run(given: _Invocation, call: Call, invoke: Callable[[Call], Answer], words
             raise
     if isinstance(answer.ends, OnebatonError):
         raise answer.ends
-    raise typer.Exit(answer.ends or Status.OK)
+    judged = answer.shown.exit_status if isinstance(answer.shown, Judged) else Status.OK
+    raise typer.Exit(answer.ends or judged)
 
 
 #: Errors whose remedy may be another command on the same zone.

@@ -7,7 +7,6 @@ from typer import Argument, Option
 
 from onebaton import usecases
 from onebaton.commands.framework import Answer, Call, command, new_app, pending_if
-from onebaton.errors import Status
 
 app = new_app()
 report_app = new_app(default="show")
@@ -29,7 +28,7 @@ def status(
         bool, Option("--watch", "-w", help="Refresh every 2 seconds, until ^C.")
     ] = False,
 ) -> Answer:
-    """Show the zone, its servers and their nodes."""
+    """Show the zone, its servers and their nodes. The exit status is 1 if there is a problem."""
     read = usecases.status.open_status(call.obj)
     return Answer(read if watch else read(), is_endless=watch)
 
@@ -52,8 +51,7 @@ def doctor(
     The exit status is 4 if something blocks a rollout, or if that could not be checked; otherwise
     0, even with warnings.
     """
-    view = usecases.doctor.examine(call.obj, window_s=window)
-    return Answer(view, Status.REFUSED if view.blocked else Status.OK)
+    return Answer(usecases.doctor.examine(call.obj, window_s=window))
 
 
 @command(app, "drift")
@@ -63,8 +61,7 @@ def drift(call: Call) -> Answer:
     Compares servers, nodes, images, Terraform's state, configuration files, versions and the
     virtual IP. The exit status is 3 if there is a difference, or if something could not be checked.
     """
-    view = usecases.drift.find_drift(call.obj)
-    return Answer(view, pending_if(view.rows))
+    return Answer(usecases.drift.find_drift(call.obj))
 
 
 @command(app, "verify")

@@ -45,7 +45,10 @@ Reboot = Annotated[
 
 @command(hypervisors_app, "hypervisors status")
 def status(call: Call) -> Answer:
-    """Show the packages and drivers that are on each hypervisor."""
+    """Show the packages and drivers that are on each hypervisor.
+
+    The exit status is 1 if a host is unreachable or incompatible, or its upgrade is incomplete.
+    """
     return Answer(usecases.hypervisors.read_status(call.obj))
 
 

@@ -18,7 +18,6 @@ from onebaton.commands.framework import (
     pending_if,
     print_lines,
 )
-from onebaton.errors import Status
 from onebaton.options import DEFAULT_CONFIG, NEWEST_RELEASE, Options
 from onebaton.report.console import show, to_json
 
@@ -129,7 +128,7 @@ def assess(
     release = usecases.assess.Release(version, repository, repository_login, repository_key, base)
     view = usecases.assess.assess(access, release, plain=plain)
     show(view, as_json=json)
-    raise Exit(Status.REFUSED if view.blocked else Status.OK)
+    raise Exit(view.exit_status)
 
 
 @app.command()

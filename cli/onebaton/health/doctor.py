@@ -7,6 +7,7 @@ and adds what the gate does not cover. :func:`find_blockers` makes a rollout ref
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
+from onebaton.errors import Status
 from onebaton.health import (
     fault_checks,
     host_checks,
@@ -31,6 +32,10 @@ class DoctorView:
     blocked: bool
     rows: tuple[Diagnosis, ...]
     not_checked: tuple[str, ...] = ()
+
+    @property
+    def exit_status(self) -> Status:
+        return Status.REFUSED if self.blocked else Status.OK
 
 
 #: In the order in which an operator would ask.

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 
 from onebaton.concurrency.parallel import call_each
-from onebaton.errors import OnebatonError, RefusedError
+from onebaton.errors import OnebatonError, RefusedError, Status
 from onebaton.health.evidence import ENABLE_UNIT, against, bake_remedy, differing, stays_down
 from onebaton.health.hypervisor_checks import find_incompatible
 from onebaton.model.facts import Undecided, Unknown
@@ -50,6 +50,10 @@ class DriftView:
     observed_at: float
     rows: tuple[Drift, ...]
     notes: tuple[str, ...] = ()
+
+    @property
+    def exit_status(self) -> Status:
+        return Status.CHANGES_PENDING if self.rows else Status.OK
 
 
 @dataclass(frozen=True)

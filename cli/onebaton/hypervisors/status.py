@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Literal
 
+from onebaton.errors import Status
 from onebaton.hypervisors.model import Fleet, Host
 from onebaton.hypervisors.record import HostRecord
 from onebaton.hypervisors.waves import Goal, Work, list_work
@@ -13,6 +14,7 @@ from onebaton.model.survey import is_older_series
 HostStatus = Literal[
     "current", "outdated", "incompatible", "unfinished", "failed", "unreachable", "skipped"
 ]
+_BROKEN = ("incompatible", "unfinished", "failed", "unreachable")
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +45,10 @@ class HostsView:
     to_version: str
     drivers: str
     hosts: tuple[HostRow, ...]
+
+    @property
+    def exit_status(self) -> Status:
+        return Status.STEP_FAILED if any(row.status in _BROKEN for row in self.hosts) else Status.OK
 
 
 def describe_hosts(

@@ -7,6 +7,7 @@ from types import MappingProxyType
 from onebaton.backup.backup import LatestBackup
 from onebaton.clone.clone import Clone
 from onebaton.cutover.finalize import kept_generation
+from onebaton.errors import Status
 from onebaton.model.cutover import CutoverState
 from onebaton.model.facts import PremigrationStage
 from onebaton.model.federation import FederatedZone
@@ -86,6 +87,10 @@ class StatusView:
     federation: tuple[FederatedZone, ...] = ()
     operations: tuple[OperationRow, ...] = ()
     supervisor_actions: tuple[ActionRow, ...] = ()
+
+    @property
+    def exit_status(self) -> Status:
+        return Status.STEP_FAILED if self.problems else Status.OK
 
 
 @dataclass(frozen=True, slots=True)

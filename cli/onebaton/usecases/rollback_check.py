@@ -7,7 +7,7 @@ from functools import partial
 
 from onebaton.context import Context
 from onebaton.divergence.findings import describe_data, require_sound_leader
-from onebaton.errors import OnebatonError, RefusedError, Status
+from onebaton.errors import OnebatonError, RefusedError
 from onebaton.hypervisors.step import as_transitions
 from onebaton.hypervisors.waves import plan_after
 from onebaton.model.cutover import CutoverRecord, CutoverState
@@ -96,14 +96,14 @@ def require_complete_source(context: Context, world: World, record: CutoverRecor
             refuse_if_any(world.zone.name, unsound, retry_command="onebaton rollback")
 
 
-def check_rollback(context: Context) -> tuple[RollbackView, Status]:
+def check_rollback(context: Context) -> RollbackView:
     """Make the rollback's checks and proofs. The lock protects the copies that these need."""
     context.platform.check()
     with lock_zone(context, "rollback --check"):
         return _check(context)
 
 
-def _check(context: Context) -> tuple[RollbackView, Status]:
+def _check(context: Context) -> RollbackView:
     world = observe(context, for_rollback=True)
     record = require_possible(world)
     if record.rollback is not None or record.state is CutoverState.ROLLING_BACK:
@@ -133,9 +133,9 @@ def _check(context: Context) -> tuple[RollbackView, Status]:
     checks = passed_checks(context.store)
     if rows:
         checks.forget()
-        return view, Status.REFUSED
+        return view
     checks.save(PassedCheck(record.id, context.clock.now()))
-    return replace(view, duration_s=_estimate(context, world, record)), Status.OK
+    return replace(view, duration_s=_estimate(context, world, record))
 
 
 def _prove(context: Context, sides: Sides) -> tuple[Finding, ...]:

@@ -1,16 +1,20 @@
 """``status``: the zone, its servers and their nodes."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial
 
 from onebaton.backup.backup import latest
 from onebaton.clone.clone import find_clones, noted
 from onebaton.context import Context
+from onebaton.errors import OnebatonError
 from onebaton.hypervisors.record import Records
+from onebaton.localfiles.model import NAMED
 from onebaton.model.facts import Unknown
+from onebaton.model.world import World
 from onebaton.report.status import StatusView, status_view
 from onebaton.usecases.rollback_check import RollbackNotes
+from onebaton.util.lists import name_some
 from onebaton.workflows.change.locking import describe_holder
 from onebaton.workflows.observation import observe_once, read_alert, survey_zones
 from onebaton.workflows.target.target import read_revoked
@@ -37,6 +41,7 @@ def _read_status(context: Context, rollback: RollbackNotes) -> StatusView:
         backup=latest(context.store).load(),
     )
     hosts = filter(None, (read_alert(context, world), *Records(context.store).describe()))
+    view = replace(view, problems=(*view.problems, *_describe_absent_files(context, world)))
     view = replace(
         view, problems=(*view.problems, *hosts), notes=(*view.notes, *rollback.read(world))
     )
@@ -49,3 +54,18 @@ def _read_status(context: Context, rollback: RollbackNotes) -> StatusView:
         return replace(view, problems=(*view.problems, f"the zones are unknown: {zones.reason}"))
     problems = (f"zone {zone.name}: {zone.problem}" for zone in zones if zone.problem)
     return replace(view, problems=(*view.problems, *problems), federation=zones)
+
+
+def _describe_absent_files(context: Context, world: World) -> Iterator[str]:
+    if (leader := world.leader) is None or leader.facts is None:
+        return
+    try:
+        absent = context.mover.list_absent(leader.host)
+    except OnebatonError as error:
+        yield f"the disks and images on {leader.host.name} are unknown: {error.message}"
+        return
+    if absent:
+        yield (
+            f"{leader.host.name} leads without the files of {name_some(absent, NAMED)}: run "
+            "`onebaton recover`"
+        )
