@@ -9,7 +9,7 @@ from onebaton.operations.record import RecoveryRecord, recovery_note
 from onebaton.options import MACHINES
 from onebaton.ports import Store
 from onebaton.rollout.desired import Replacement
-from onebaton.rollout.progress import PendingChanges, RolloutRecord, SwitchoverRecord
+from onebaton.rollout.progress import Deletion, PendingChanges, RolloutRecord, SwitchoverRecord
 from onebaton.rollout.staging.progress import Progress
 from onebaton.state.journal import current_step
 from onebaton.state.lock import holder
@@ -32,6 +32,7 @@ class Notes:
     cutover: Note[CutoverRecord]
     replacement: Note[Replacement]
     switchover: Note[SwitchoverRecord]
+    deletion: Note[Deletion]
     machines: Note[tuple[SshTarget, ...]]
     recovery: Note[RecoveryRecord]
     drivers: Note[tuple[KeptDrivers, ...]]
@@ -45,6 +46,7 @@ class Notes:
         self.forget_rollout()
         self.replacement.forget()
         self.switchover.forget()
+        self.deletion.forget()
         self.cutover.forget()
 
     def read_pending(self) -> PendingChanges:
@@ -103,6 +105,13 @@ def open_notes(store: Store, local: Store) -> Notes:
             about="the record of the switchover in progress",
             resolution="Move the file away, then check `onebaton status`. To start a server that "
             "is stopped: `onebaton park NODE`, then `onebaton unpark NODE`.",
+        ),
+        deletion=Note(
+            store,
+            Deletion,
+            key="deletion.json",
+            about="the record of a server's deletion",
+            resolution="Remove the file, then run `onebaton switchover`.",
         ),
         machines=Note(
             local,

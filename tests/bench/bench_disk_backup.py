@@ -67,7 +67,7 @@ def main() -> int:
         administrator.accept_proposals()
         add_vms(FileSite(estate), options.vms)
         change = (
-            f"cd {SYSTEM}; for vm in $(ls | tail -n {options.changed}); do date >> $vm/disk.0; done"  # noqa: E501
+            f"cd {SYSTEM}; for vm in $(ls | tail -n {options.changed}); do date >> $vm/disk.0; done"
         )
         for _ in range(1 + ROUNDS):
             for name, own in runs.items():

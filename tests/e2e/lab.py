@@ -20,7 +20,7 @@ from xml.etree import ElementTree as ET
 from xml.parsers.expat import ExpatError
 
 from tests.e2e.containers import run_in, running_containers
-from tests.e2e.running import wait_until
+from tests.e2e.running import run, wait_until
 from tests.e2e.traffic import DOCUMENT_TYPE, DeadlineTransport, Traffic
 
 from onebaton import process
@@ -318,7 +318,11 @@ class Lab:
 
     def status(self) -> dict:
         """``onebaton status --json``."""
-        return json.loads(self.onebaton("status", "--json", capture=True))
+        outcome = run(self.command("status", "--json"))
+        assert outcome.out, outcome.err
+        answer = json.loads(outcome.out)
+        assert outcome.status == bool(answer["problems"])
+        return answer
 
     def problems(
         self, traffic: Traffic, *, generation: str, version: str, kept: str = ""

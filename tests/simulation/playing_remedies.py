@@ -150,6 +150,7 @@ class Operator:
         """Do what the first remedy says by hand, or return its command."""
         text = next((d for d in error.details if "→" in d), error.resolution or "")
         subject, _, remedy = text.rpartition("→")
+        subject = subject or error.message
         if about := re.match(r" For (\S+): (.*?)(?: For z-|$)", remedy):
             subject, remedy = about.groups()
         named = [name for name in self.cluster.machines if name in subject]

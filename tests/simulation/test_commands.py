@@ -407,7 +407,7 @@ def test_a_rollout_that_runs_is_not_told_as_one_that_waits(tmp_path, store, caps
         if what == "after add_server z-b2":
             cluster.at_point = nobody_looks
             capsys.readouterr()
-            assert main(["status", *words]) == 0
+            assert main(["status", *words]) == 1
             told.append(capsys.readouterr().out)
 
     cluster.at_point = look

@@ -3,6 +3,7 @@
 import itertools
 import json
 from functools import partial
+from types import SimpleNamespace
 
 import pytest
 from tests.fakes.desired import desired
@@ -12,7 +13,9 @@ from tests.fakes.simulated.commands import commands
 from tests.fakes.simulated.divergence import OBJECTS, edit, lose_write, mark, skip, stop, write
 from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
 
-from onebaton.errors import OnebatonError, RefusedError, UnavailableError
+from onebaton.context import Context
+from onebaton.divergence.model import COUNTS
+from onebaton.errors import OnebatonError, RefusedError, StepFailedError, UnavailableError
 from onebaton.rollout.observed import choose_source
 
 SAME, NEW = desired(3, of=OLD), desired(3)
@@ -253,7 +256,7 @@ def test_one_recover_repairs_all_servers_without_an_election(names, own):
 
 def test_the_replaced_versions_are_saved(zone):
     lose_write(zone.cluster, LEADER)
-    assert zone.run("recover") == 0, zone.err
+    assert zone.run("recover", "--yes") == 0, zone.err
     (key,) = zone.store.keys("replaced-rows/")
     assert key in "".join(zone.out.split())
     assert b"never accepted".hex() in zone.store.read(key).decode()
@@ -299,7 +302,8 @@ def test_a_lost_machine_is_replaced_after_the_repair(zone):
     cluster = lose_write(zone.cluster, FOLLOWER)
     cluster.vanish(OTHER)
     assert RECOVER in read_refusal(partial(Tool(cluster, SAME).replace, OTHER))
-    Tool(cluster, SAME).recover()
+    with pytest.raises(StepFailedError, match=f"{OTHER} could not be compared"):
+        Tool(cluster, SAME).recover()
     Tool(cluster, SAME).replace(OTHER)
     assert_repaired(cluster, [FOLLOWER])
 
@@ -316,6 +320,46 @@ def test_for_an_edit_the_leaders_version_is_proposed(zone, name, kept):
     assert cluster.machines[name].database.tables[OBJECTS]["edited"] == "by hand"
     assert zone.run("recover", "--yes") == 0, zone.err
     assert read_everywhere(cluster, "edited") == kept
+
+
+def test_an_edit_that_looks_like_a_stray_write_is_not_undone_unasked(zone):
+    cluster = zone.cluster
+    write(cluster, (OBJECTS, "real", "first"))
+    skip(cluster, FOLLOWER, (OBJECTS, "real", "renamed"))
+    edit(cluster, FOLLOWER)
+    assert zone.run("recover") == 1
+    assert f"{FOLLOWER}: 'by hand'" in zone.err
+    assert cluster.machines[FOLLOWER].database.tables[OBJECTS]["edited"] == "by hand"
+    assert zone.run("recover", "--yes", "--use-row", f"{OBJECTS}:edited@{FOLLOWER}") == 0, zone.err
+    assert [read_everywhere(cluster, key) for key in ("real", "edited")] == ["renamed", "by hand"]
+
+
+def test_recover_fails_if_a_server_cannot_be_compared(zone, monkeypatch):
+    databases = zone.cluster.databases
+    opens = databases.open_snapshot
+    monkeypatch.setattr(
+        databases, "open_snapshot", lambda h, *at: (fail if h.name == OTHER else opens)(h, *at)
+    )
+    assert zone.run("recover") == 1
+    assert f"error: {OTHER} could not be compared" in zone.err
+
+
+@pytest.mark.parametrize("table", COUNTS)
+def test_the_mark_of_a_replaced_count_stays_until_nothing_is_given_out_twice(
+    zone, monkeypatch, table
+):
+    cluster, twice = zone.cluster, ["VM 1 (a) and VM 2 (b) have the address 192.0.2.2"]
+    repairer = SimpleNamespace(check=lambda _host: (), list_shared_addresses=lambda _host: twice)
+    monkeypatch.setattr(Context, "repairer", repairer)
+    write(cluster, (table, "7", "<A><ALLOCATED>0 0</ALLOCATED></A>"))
+    skip(cluster, LEADER, (table, "7", "<A><ALLOCATED>0 0 1 1</ALLOCATED></A>"))
+    elect_again(cluster)
+    write(cluster, (table, "7", "<A><ALLOCATED>0 0 1 2</ALLOCATED></A>"))
+    assert (zone.run("verify"), zone.run("rollout"), zone.run("recover", "--yes")) == (1, 4, 1)
+    assert twice.pop() in zone.err
+    assert cluster.machines[LEADER].database.marks
+    assert (zone.run("recover"), zone.run("status")) == (0, 0)
+    assert not cluster.machines[LEADER].database.marks
 
 
 def test_the_operator_can_choose_another_version_than_the_leaders(zone):

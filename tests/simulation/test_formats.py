@@ -102,7 +102,7 @@ def test_a_rollout_goes_on_from_the_state_and_plan_of_the_version_before(zone: C
         text = json.dumps({"plan": zone.plan.read_text(), "state": kept}, indent=1)
         file.write_text(text.replace(here, "FOLDER") + "\n")
     put_back(zone, file)
-    assert zone.run("status", "--json") == 0, zone.err
+    assert zone.run("status", "--json") == 1, zone.err
     require_recorded("status-half-done.json", without_sentences(json.loads(zone.out)))
     assert zone.run("rollout", "--plan", str(zone.plan)) == 0, zone.err
     assert_rolled(zone.cluster, desired(3))
@@ -113,7 +113,7 @@ def test_the_oldest_state_journal_and_plan_are_still_read(zone: Commands) -> Non
     zone.planned()
     zone.killed("rollout", "--plan", str(zone.plan), at="after add_server z-b2")
     put_back(zone, RECORDED / "half-done-oldest.json")
-    assert zone.run("status", "--json") == 0, zone.err
+    assert zone.run("status", "--json") == 1, zone.err
     require_recorded("status-half-done.json", without_sentences(json.loads(zone.out)))
     (run,) = journal.runs(zone.store)
     assert list(journal.read(zone.store, run))[-1].step == "join:z-b2"

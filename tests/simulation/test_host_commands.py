@@ -35,14 +35,16 @@ def zone(tmp_path, monkeypatch, capsys, hosts) -> Commands:
 
 
 def statuses(zone: Commands) -> list[str]:
-    assert zone.run("hypervisors", "--json") == 0, zone.err
-    return [host["status"] for host in json.loads(zone.out)["hosts"]]
+    status = zone.run("hypervisors", "--json")
+    found = [host["status"] for host in json.loads(zone.out)["hosts"]]
+    assert status == bool({*found} - {"current", "outdated", "skipped"}), zone.err
+    return found
 
 
 def test_status_plan_and_upgrade(zone, hosts):
     hosts.hosts[1].packages, hosts.hosts[2].up_at = "6.8.0", math.inf
     assert statuses(zone) == ["outdated", "incompatible", "unreachable"]
-    assert (zone.run("hypervisors status"), "No route to host" in zone.out) == (0, True)
+    assert (zone.run("hypervisors status"), "No route to host" in zone.out) == (1, True)
     assert (zone.run(PLAN), any(hosts.of_all("changes"))) == (3, False)
     assert zone.run(UPGRADE) == 0, zone.err
     assert statuses(zone) == ["current", "current", "unreachable"]
@@ -54,8 +56,8 @@ def test_a_failed_host_is_shown_until_it_is_repaired(zone, hosts):
     assert zone.run(UPGRADE, "--host", "kvm2", "--drain") == 1
     assert "onebaton hypervisors upgrade --host kvm2 --drain --config" in zone.err
     assert statuses(zone) == ["outdated", "outdated", "failed"]
-    for words in (("status",), ("report last", "--format", "md")):
-        assert (zone.run(*words), "no space left" in zone.out) == (0, True)
+    for status, words in ((1, ("status",)), (0, ("report last", "--format", "md"))):
+        assert (zone.run(*words), "no space left" in zone.out) == (status, True)
 
 
 def test_all_runs_of_a_rollout_use_the_numbers_of_its_plan(zone):

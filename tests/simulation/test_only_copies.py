@@ -123,7 +123,8 @@ def test_an_older_copy_is_used_by_name_and_the_last_one_is_kept(zone, behind):
     first, second, last = (name_version(behind, text) for text in ("first", "second", "last"))
     assert zone.run("recover", "--use-copy", first) != 0
     assert "as of 2027-01-15 08:00:10 UTC" in zone.err
-    assert zone.run("recover", "--use-copy", first, "--yes") == 0, zone.err
+    assert zone.run("recover", "--use-copy", first, "--yes") == 1
+    assert "error: z-a1 could not be compared" in zone.err
     assert zone.cluster.disks.take("z-a2", behind) == "first"
     zone.refused("recover", "--use-copy", second, "--yes", naming="in use on a hypervisor")
     switch_on(zone.cluster, "z-a1")
@@ -375,3 +376,11 @@ def test_destroy_gives_everything_up(zone):
     zone.cluster.guarded = False
     assert zone.run("destroy", "--yes") == 0, zone.err
     assert zone.cluster.machines == {}
+
+
+def test_recover_fails_while_a_disk_is_on_no_machine(zone):
+    undeploy(zone.cluster, "z-a2")
+    zone.cluster.machines["z-a2"].images.clear()
+    assert zone.run("recover") == 1
+    assert "VM 12 (web12): no front-end has them" in zone.err
+    assert zone.run("recover", "--accept-loss", "vm:12") == 0, zone.err

@@ -128,7 +128,7 @@ def test_its_interrupted_roll_is_resumed(release: str, zone: Commands):
     zone.killed("rollout", at="after add_server z-b2")
     put_back(release, "roll-interrupted.json", zone.store, zone.plan)
     assert "join:z-b2" in [step.id for step in plan_file.read(zone.plan).artefact.steps]
-    assert zone.run("status") == 0, zone.err
+    assert (zone.run("status"), "z-b2: is a candidate" in zone.out) == (1, True), zone.err
     assert zone.run("rollout") == 0, zone.err
     assert_rolled(zone.cluster, desired(3))
 

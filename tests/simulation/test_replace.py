@@ -6,6 +6,7 @@ from functools import partial
 import pytest
 from tests.fakes.desired import desired
 from tests.fakes.simulated.cluster import SimulatedCluster, let_die
+from tests.fakes.simulated.commands import commands
 from tests.fakes.simulated.tool import NEW, OLD, Tool, assert_rolled, running_zone
 
 from onebaton.errors import OnebatonError, ZoneRefusal
@@ -177,3 +178,15 @@ def test_an_id_that_is_given_again_is_known_at_its_new_place() -> None:
     assert server.name == "z-a2"
     assert cluster.raft.oneds["z-a3"].servers[3] == server
     assert_replaced(cluster, one)
+
+
+def test_a_leader_that_is_elected_during_a_deletion_is_replaced(tmp_path, monkeypatch, capsys):
+    """It may have read its servers before it applied the deletion."""
+    zone = commands(tmp_path, cluster := running_zone(desired(3), leader=1), monkeypatch, capsys)
+    zone.killed("replace", "z-a1", "--yes", at="after delete_server 0")
+    cluster.leader.term += 1
+    cluster.clock.sleep(1.0)
+    assert (zone.run("status"), "may still count the deleted server z-a1" in zone.out) == (1, True)
+    assert zone.run("replace", "z-a1", "--yes") == 0, zone.err
+    assert cluster.leader.machine != "z-a2"
+    assert zone.run("status") == 0, zone.out

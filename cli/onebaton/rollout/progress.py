@@ -104,6 +104,14 @@ class SwitchoverRecord:
 
 
 @dataclass(frozen=True, slots=True)
+class Deletion:
+    """The server that a step is deleting from the zone, and the leader's term at its beginning."""
+
+    server: str
+    term: int
+
+
+@dataclass(frozen=True, slots=True)
 class PendingChanges:
     """Unfinished changes, as recorded in the cluster's state.
 

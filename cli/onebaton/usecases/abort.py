@@ -17,6 +17,7 @@ from onebaton.rollout.progress import goal_of, half_done
 from onebaton.views import ReportView
 from onebaton.workflows.change.change import begin_change, make_step_context
 from onebaton.workflows.observation import observe
+from onebaton.workflows.servers import recount_servers
 from onebaton.workflows.target.target import Target, find_present_image
 
 
@@ -32,6 +33,7 @@ def abort_rollout(context: Context) -> ReportView:
             return change.report(f"zone {zone}: no rollout is unfinished", nothing=others)
         change.carry_out(world, partial(plan_abort, context, begun))
         context.notes.forget_rollout()
+        recount_servers(change)
         title = f"zone {zone}: the rollout to {begun.image.version} is aborted"
         notes = change.introduce_nodes() if begun.strategy == "swap" else ()
         notes += Records(context.store).describe()

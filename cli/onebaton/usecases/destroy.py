@@ -29,6 +29,7 @@ def destroy_zone(context: Context) -> str:
         notes.forget_rollout()
         notes.replacement.forget()
         notes.switchover.forget()
+        notes.deletion.forget()
         _forget_cut_over(context, {node.spec.address for node in nodes})
     return f"destroyed {', '.join(node.spec.name for node in nodes) or 'what was left'}"
 

@@ -19,6 +19,7 @@ from onebaton.rollout.steps.step import REPLAN_REMEDY, Step
 from onebaton.views import ReportView
 from onebaton.workflows.change.change import Change, begin_change
 from onebaton.workflows.observation import observe
+from onebaton.workflows.servers import recount_servers
 from onebaton.workflows.target.target import Target, find_present_image
 
 
@@ -48,6 +49,7 @@ def replace_node(context: Context, node: str) -> ReportView:
         else:
             change.recover(world)
         context.notes.replacement.forget()
+        recount_servers(change)
         return change.report(
             f"zone {desired.zone}: the machine {node} is replaced",
             notes=change.introduce_nodes(),

@@ -54,6 +54,7 @@ from onebaton.workflows.rollout.steps import (
     UpdateNewNodes,
     UpgradeHypervisors,
 )
+from onebaton.workflows.servers import recount_servers
 from onebaton.workflows.target.renewal import plan_renewal
 
 
@@ -302,6 +303,7 @@ class Rollout:
 
     def finish(self) -> ReportView:
         self._forget()
+        recount_servers(self._change)
         self._notes += (
             f"{name} was not created by onebaton: it stays as it is, "
             "with its oned stopped and masked"
@@ -314,6 +316,7 @@ class Rollout:
         with self._context.open_probe(start=False):
             pass  # removes the document that the probe of a killed run may have left
         self._forget()
+        recount_servers(self._change)
         notes = (*self._cut.notes(), *replace(self._decision, advice=()).warnings)
         if self._decision.renewal.steps:
             self._title = f"zone {self._context.config.zone.name}: the secrets are renewed"

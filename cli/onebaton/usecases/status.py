@@ -15,6 +15,7 @@ from onebaton.model.world import World
 from onebaton.report.status import StatusView, status_view
 from onebaton.usecases.rollback_check import RollbackNotes
 from onebaton.util.lists import name_some
+from onebaton.workflows.change.deletions import find_miscounted
 from onebaton.workflows.change.locking import describe_holder
 from onebaton.workflows.observation import observe_once, read_alert, survey_zones
 from onebaton.workflows.target.target import read_revoked
@@ -41,9 +42,9 @@ def _read_status(context: Context, rollback: RollbackNotes) -> StatusView:
         backup=latest(context.store).load(),
     )
     hosts = filter(None, (read_alert(context, world), *Records(context.store).describe()))
-    view = replace(view, problems=(*view.problems, *_describe_absent_files(context, world)))
+    found = (*_describe_absent_files(context, world), *_describe_miscount(context, world), *hosts)
     view = replace(
-        view, problems=(*view.problems, *hosts), notes=(*view.notes, *rollback.read(world))
+        view, problems=(*view.problems, *found), notes=(*view.notes, *rollback.read(world))
     )
     if rows := (*context.driver_results.describe(),):
         command = context.options.command_line(context.driver_results.list_kept()[-1].command)
@@ -69,3 +70,8 @@ def _describe_absent_files(context: Context, world: World) -> Iterator[str]:
             f"{leader.host.name} leads without the files of {name_some(absent, NAMED)}: run "
             "`onebaton recover`"
         )
+
+
+def _describe_miscount(context: Context, world: World) -> Iterator[str]:
+    if name := find_miscounted(context.notes.deletion, world):
+        yield f"the leader may still count the deleted server {name}: resume the failed command"

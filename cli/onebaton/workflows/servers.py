@@ -14,6 +14,7 @@ from onebaton.rollout.seeds import is_in_log_window
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.switchover import Switchover, begin_switchover, plan_switchover
 from onebaton.workflows.change.change import Change, make_step_context
+from onebaton.workflows.change.deletions import find_miscounted
 from onebaton.workflows.observation import observe
 
 
@@ -54,6 +55,21 @@ def carry_out_switchover(change: Change, situation: Switchover) -> None:
     change.take_steps(
         lambda world: plan(replace(situation, world=world, is_begun=True)), probed="servers"
     )
+    context.notes.deletion.forget()
+
+
+def recount_servers(change: Change) -> None:
+    """Switch over if the leader may still count a deleted server; see ``deletions.py``."""
+    context = change.context
+    if context.notes.deletion.load() is None:
+        return
+    world = observe(context)
+    if name := find_miscounted(context.notes.deletion, world):
+        context.reporter.note(f"switching over, because the leader may still count {name}")
+        situation = choose_switchover(context, change.target.desired_or_unbaked, world, None)
+        carry_out_switchover(change, situation)
+        context.notes.switchover.forget()
+    context.notes.deletion.forget()
 
 
 def _verify_earlier_hand_over(context: Context, situation: Switchover) -> None:

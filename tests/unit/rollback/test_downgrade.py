@@ -238,3 +238,17 @@ DEFAULT = "<DEFAULT_VIEW>cloud</DEFAULT_VIEW>"
 )
 def test_only_the_views_that_the_migration_has_copied_are_removed(new, copied, kept):
     assert [*list_differences(convert(group(new, copied), group()), group(kept))] == []
+
+
+@pytest.mark.parametrize(
+    ("again", "copied", "undeclared"),
+    [
+        (CLOUD, "", ["TEMPLATE/FIREEDGE/VIEWS"]),
+        ("", "", ["TEMPLATE/FIREEDGE/VIEWS"]),
+        (EDITED + DEFAULT, "", []),
+        (CLOUD, "VIEWS=cloud,user", []),
+    ],
+)
+def test_the_proof_accepts_another_copy_but_not_the_loss_of_an_own_view(again, copied, undeclared):
+    pair = Pair("", group(again), group(EDITED, copied))
+    assert TO_6_10.judge_round_trip(pair) == ([], undeclared)

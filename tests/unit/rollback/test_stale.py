@@ -104,3 +104,21 @@ def test_without_the_new_database_the_hypervisors_tell_what_is_used(more, images
     )
     used = find_unrecorded_use(("\n".join(rows) + more).replace(",", "\t"))
     assert (used.vms, used.images, used.macs) == ({2, 3, 4}, images, {"02:00:00:00:00:09"})
+
+
+@pytest.mark.parametrize(
+    ("more", "locked"),
+    [
+        ("files,1,kvm1", set()),
+        ("files,1,kvm2", {1}),
+        ("files,1,kvm1 files,1,kvm2", set()),
+        ("files,2,kvm1", {2}),
+        ("files,9,kvm1", set()),
+        ("silent,kvm2", {1, 2}),
+    ],
+)
+def test_a_vm_is_locked_if_its_disks_are_elsewhere_or_a_silent_host_may_run_it(more, locked):
+    """VM 1 is powered off on kvm1, VM 2 is undeployed, and VM 3 runs where it should."""
+    rows = "known,1,,,0 known,2,,,0 known,3,,kvm1,3 home,1,kvm1 home,2, home,3,kvm1 asked,kvm1"
+    output = f"{rows} runs,one-3,kvm1 {more}".replace(" ", "\n").replace(",", "\t")
+    assert find_unrecorded_use(output).vms == locked

@@ -1,5 +1,6 @@
 """Steps that stop a server that does not lead: retire, fence, discard, park, and swap."""
 
+from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from onebaton.concurrency.waiting import Pending
@@ -159,11 +160,13 @@ def _wait_unlisted(ctx: StepContext, world: World, server: Server) -> None:
     leader = leader_of(world).server
 
     def poll() -> bool | Pending:
+        # A follower that has yet to apply the deletion would count the server after its election.
+        for member in (m for m in world.members if m.raft and m.server.id != server.id):
+            with suppress(UnavailableError):
+                if server.id in {peer.id for peer in ctx.api.zone(member.server.endpoint).servers}:
+                    return Pending(f"still listed on {member.server.name}")
         state = ctx.api.raft_status(leader.endpoint).state
-        if state is not RaftState.LEADER:
-            return Pending(f"{leader.name} is {state.name.lower()}")
-        listed = {peer.id for peer in ctx.api.zone(leader.endpoint).servers}
-        return Pending("still listed") if server.id in listed else True
+        return state is RaftState.LEADER or Pending(f"{leader.name} is {state.name.lower()}")
 
     ctx.wait_for(f"{server.name} to be out of the zone", poll, timeout_s=ctx.timeouts.election_s)
 

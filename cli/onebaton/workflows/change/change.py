@@ -34,6 +34,7 @@ from onebaton.rollout.steps.step import StepContext
 from onebaton.state.journal import Journal
 from onebaton.state.zone_lock import ZoneLock
 from onebaton.views import ClosingNote, GapRow, ReportView
+from onebaton.workflows.change.deletions import DeletionWatch
 from onebaton.workflows.change.locking import LockCheckingGuard, lock_zone
 from onebaton.workflows.change.state_copy import StateCopy, require_current_state
 from onebaton.workflows.forecast import Forecast, read_durations
@@ -194,7 +195,8 @@ class Change:
                 self._probes.append(probe)
                 listeners = (probe if probed == "servers" else probe.watch_vip_only(), *listeners)
             forecast = Forecast(context.reporter, self.durations, self.numbers)
-            listeners = (self.recorder, forecast, self.state_copy, *listeners, self)
+            deletions = DeletionWatch(context.notes.deletion)
+            listeners = (self.recorder, forecast, deletions, self.state_copy, *listeners, self)
             events = EventStream(listeners, self._journal, context.reporter)
             with self.reporting_failure(), self._stops.watch(inherits=inherits_stop) as stop:
                 runner = Runner(

@@ -116,12 +116,15 @@ class Equalizer:
         return self.change.resume_command
 
     def require_all_compared(self) -> None:
-        if self._uncompared:
+        members = [m for m in self.world.members if m.host.name in self._uncompared]
+        if members:
+            first = members[0]
+            if_lost = f" If it is lost: `onebaton replace {first.host.name}`." if first.node else ""
             raise StepFailedError(
                 f"{', '.join(self._uncompared)} could not be compared, and may lack writes",
                 details=[f"{name}: {why}" for name, why in self._uncompared.items()],
-                resolution="Everything else is recovered. Start the machine and its MariaDB, or "
-                f"`onebaton replace` a node that is lost. Then run: {self._command}",
+                resolution=f"Everything else is recovered. Start {first.host.name} and its MariaDB."
+                f"{if_lost} Then run: {self._command}",
             )
 
     def _decide(self, differences: Sequence[Difference]) -> Iterator[Decision]:
