@@ -80,7 +80,9 @@ def time_checksums(lab: Lab) -> float:
 
 def time_repair(lab: Lab) -> tuple[float, float]:
     """The seconds of the step, and the largest process's megabytes."""
-    with subprocess.Popen(lab.command("recover", "--json"), stdout=subprocess.PIPE) as child:
+    with subprocess.Popen(
+        lab.command("recover", "--yes", "--json"), stdout=subprocess.PIPE
+    ) as child:
         report = json.loads(child.stdout.read())
         _, status, usage = os.wait4(child.pid, 0)
     (step,) = (step for step in report["steps"] if step["step_id"] == STEP_ID)

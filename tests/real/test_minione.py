@@ -92,7 +92,7 @@ def test_the_old_front_end_keeps_its_packages_and_drivers(zone: Zone, administra
     hosts.cycle_offline(0)
     assert hosts.packages() == hosts.drivers() == [FIRST]
     zone.cloud.require_vms_running()
-    assert "must wait for `onebaton finalize`" in administrator.onebaton("status").out
+    assert "must wait for `onebaton finalize`" in administrator.onebaton("status", status=1).out
 
 
 def test_roll_back(zone: Zone, administrator: Administrator):

@@ -496,7 +496,7 @@ def test_a_changed_host_key_is_told_as_such(tmp_path, store, capsys):
     cluster = running_zone(desired(3))
     cluster.machines["z-a3"].trusted = False
     with wired(cluster, store):
-        for command, status in ((["status"], 0), (["park", "z-a3"], 4), (["plan"], 4)):
+        for command, status in ((["status"], 1), (["park", "z-a3"], 4), (["plan"], 4)):
             assert main([*command, "-c", str(file)]) == status
             told = capsys.readouterr()
             assert "z-a3 presents a changed ssh host key" in told.out + told.err

@@ -193,8 +193,11 @@ def test_a_parked_server_is_a_witness_and_is_not_seeded_from_a_worse_one(cluster
     stop(cluster, FOLLOWER)
     cluster.machines[FOLLOWER].parked_at, cluster.machines[FOLLOWER].masked = 1.0, True
     assert RECOVER in read_refusal(partial(Tool(cluster, SAME).unpark, FOLLOWER))
-    Tool(cluster, SAME).recover()
+    with pytest.raises(StepFailedError, match="could not be compared") as failure:
+        Tool(cluster, SAME).recover()
+    assert f"`onebaton unpark {FOLLOWER}`" in failure.value.resolution
     assert Tool(cluster, SAME).unpark(FOLLOWER) == [f"restart:{FOLLOWER}"]
+    Tool(cluster, SAME).recover()
     assert_repaired(cluster, (LEADER, OTHER))
 
 

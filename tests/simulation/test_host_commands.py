@@ -110,7 +110,7 @@ def test_without_the_setting_the_run_ends_with_the_warning(zone, hosts, monkeypa
     assert zone.run("report last", "--format", "md") == 0
     assert ALERT in zone.out.splitlines()[0].replace("\\", "")
     for command in ("status", "doctor", "verify"):
-        assert (zone.run(command), ALERT in zone.out) == (0, True)
+        assert (zone.run(command), ALERT in zone.out) == (int(command == "status"), True)
     assert (zone.run("switchover"), ALERT in zone.out.splitlines()[-1]) == (0, True)
     hosts.hosts[0].faults = {"install"}
     assert (zone.run(UPGRADE), "cannot run the drivers" in zone.err.splitlines()[-1]) == (1, True)

@@ -85,7 +85,8 @@ def test_a_problem_in_the_text_is_in_the_json_and_in_the_exit_status(tmp_path, m
             in_text, in_json, status = ask(zone, words)
             assert in_text == in_json == bool(status), (seed, words, troubles, zone.err)
             seen[words[0], in_text] += 1
-    assert len(seen) == 2 * len(COMMANDS), seen
+    # The simulated nodes have no files of OpenNebula, so they always drift.
+    assert {*seen, ("drift", False)} == {(w[0], found) for w in COMMANDS for found in (False, True)}
 
 
 def test_status_names_a_disk_that_the_leader_lacks(tmp_path, monkeypatch, capsys):

@@ -189,9 +189,7 @@ class BackupTaker:
         member = choose_source(world)
         source, begin = member.host, self.ctx.clock.now()
         name = datetime.fromtimestamp(begin, UTC).strftime("%Y%m%dT%H%M%S")
-        if self.disks is not None and not self.disks.catalogue.entries:
-            # The first copy can take so long that the log's records after the dump are purged.
-            self.disks.follow(lambda: None, {NAME: name})
+        self._store_first_disks(name)
         self.ctx.reporter.progress(f"reading the files of {source.name}")
         files = self.frontends.read_files(source, inventory_sources(world, [source]))
         archive = {
@@ -217,11 +215,17 @@ class BackupTaker:
         :returns: ``None`` if the zone's log does not continue the backup: the schema changed, the
             zone was restored, or records were purged.
         """
+        self._store_first_disks(backup.name)
         member, last = choose_source(world), backup.log[-1]
         if schema_of(member) != backup.schema or self._term(member.host, last.last) != last.term:
             return None
         self._store_log(world, member.host, backup.name, last.last)
         return self._read(backup.name)
+
+    def _store_first_disks(self, name: str) -> None:
+        """This comes first, because it can take so long that records of the log are purged."""
+        if self.disks is not None and not self.disks.catalogue.entries:
+            self.disks.follow(lambda: None, {NAME: name})
 
     def _read(self, name: str) -> Backup:
         return next(

@@ -117,7 +117,7 @@ def test_a_split_brain(repository: Repository):
     look, stop, announce, park, unpark, check = read_steps(
         "A split brain", former=names[former], leader=names[leader], vip=estate.vips[0]
     )
-    assert ", ".join(sorted((names[former], names[leader]))) in repository.sh(look)
+    assert ", ".join(sorted((names[former], names[leader]))) in repository.sh(look, status=FAILED)
     repository.sh(stop + announce)
     # The disks of the stopped VMs cannot cross the partition.
     assert "may have the only copy" in repository.sh(f"exec 2>&1\n{park}", status=FAILED)
@@ -142,7 +142,10 @@ def test_a_dead_leader(repository: Repository):
     run_script(host, f"podman kill {name}")
     wait_for_other_leader(estate, former)
     wait_for_virtual_ip(estate)
-    repository.sh("".join(read_steps("A dead leader", former=name)))
+    look, recover, *others = read_steps("A dead leader", former=name)
+    for step in (look, recover):
+        repository.sh(step, status=FAILED)
+    repository.sh("".join(others))
     require_healthy(repository, "a")
 
 
@@ -160,7 +163,9 @@ def test_a_missing_disk(repository: Repository):
             lambda: operations.state_of(site.read("vm", vm)) == PROLOG_UNDEPLOY_FAILURE,
             timeout_s=TIMEOUT_S,
         )
-    repository.sh("".join(read_steps("A missing disk", vm=f" {vm}")))
+    look, *others = read_steps("A missing disk", vm=f" {vm}")
+    assert "leads without the files of" in repository.sh(look, status=FAILED)
+    repository.sh("".join(others))
     site.complete(operations.Request("resume", "vm", vm, judge_running))
     require_healthy(repository, "a")
 

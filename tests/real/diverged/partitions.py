@@ -108,11 +108,11 @@ class DivergingZone:
         wait_until("one holder of the virtual IP", is_settled, interval_s=1)
         self.lab.sh(self.lab.leader(), f"arping -c 1 -U -I eth0 {self.lab.vips[0]}")
 
-    def recover(self, *options: str) -> None:
+    def recover(self, *, status: int = 0) -> None:
         """One run under writes leaves every write on every server, without an election."""
         terms = [self.lab.raft(address)["TERM"] for address in self.servers]
         with self.renames.writing():
-            self.onebaton("recover", *options)
+            self.onebaton("recover", "--yes", status=status)
         pause_s = find_longest_pauses(API=self.renames.times)["API"]
         print(f"longest pause of the writes: {pause_s:.1f} s")  # noqa: T201 - for a human to judge
         assert [self.lab.raft(address)["TERM"] for address in self.servers] == terms
@@ -143,7 +143,7 @@ class DivergingZone:
         assert "cluster_pool:0" in self.onebaton("doctor", status=REFUSED).out
         assert "cluster_pool:0" in self.onebaton("verify", status=FAILED).err
         assert "TEMPLATE/EDIT" in self.onebaton("recover", status=FAILED).err
-        self.recover("--yes")
+        self.recover()
         assert {self.query(address, HAS_EDIT) for address in self.servers} == {"1"}
 
     def check_lost_machine(self, lose: Callable[[str], None]) -> str:
@@ -151,5 +151,5 @@ class DivergingZone:
         self.diverge(1)
         lost = next(a for a in self.servers if a not in (self.lab.leader(), *self.list_lacking()))
         lose(lost)
-        self.recover()
+        self.recover(status=FAILED)  # the lost one cannot be compared
         return lost

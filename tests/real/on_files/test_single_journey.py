@@ -82,7 +82,7 @@ def test_a_setting_a_hook_and_a_volume_for_the_datastores(
 ):
     for heading in ("Changing a setting of OpenNebula", "Adding a hook"):
         repository.sh(read_procedure(heading))
-    # A backup has no images: on the host they outlast the node.
+    # On the host, the images outlast the node.
     estate.sh(estate.addresses(HAND_BUILT)[0], "install -d -o oneadmin -g oneadmin /srv/datastores")
     with administrator.edit() as settings:
         settings["platform"]["volumes"].append("/srv/datastores:/var/lib/one/datastores")
@@ -103,7 +103,7 @@ def test_restore(estate: FileEstate, site: FileSite, zone: Zone, administrator: 
     with zone.under_writes("restore on the host", is_down=True, vip_hz=WRITES_HZ):
         administrator.onebaton("restore", "--yes")
     with site.recording() as ledger:
-        # A backup has no logs of VMs either.
+        # A backup has no logs of VMs.
         ledger.logs.update(dict.fromkeys(ledger.logs, ""))
     require_intact(site)
     zone.verify("a", LATEST, led_by=["a"])

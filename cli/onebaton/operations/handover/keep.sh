@@ -64,6 +64,7 @@ start_relay() {
     install -D -t /run/onebaton-relay "$files"/{relay,processes}.rb
     systemd-run --quiet --collect --unit onebaton-relay --description "Relay the API calls of kept drivers" \
       -p User=oneadmin -p RuntimeDirectory=onebaton-relay -p WorkingDirectory=/run/onebaton-relay \
+      -p RefuseManualStop=yes \
       ruby --disable-gems relay.rb "${vips%% *}" "$port" || rm -r /run/onebaton-relay
   fi
   return 1

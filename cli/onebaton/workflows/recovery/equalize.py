@@ -14,7 +14,8 @@ from onebaton.divergence.repair import Decision, RowWriter, list_replaced
 from onebaton.divergence.wording import describe_all
 from onebaton.errors import InterruptedRunError, OnebatonError, StepFailedError, UsageError
 from onebaton.model.finding import refuse_if_any
-from onebaton.model.world import Comparison, World
+from onebaton.model.world import Comparison, Member, World
+from onebaton.rollout.observed import parked
 from onebaton.rollout.steps.step import leader_of
 from onebaton.util.lists import name_some
 from onebaton.util.plural import plural
@@ -118,13 +119,11 @@ class Equalizer:
     def require_all_compared(self) -> None:
         members = [m for m in self.world.members if m.host.name in self._uncompared]
         if members:
-            first = members[0]
-            if_lost = f" If it is lost: `onebaton replace {first.host.name}`." if first.node else ""
             raise StepFailedError(
                 f"{', '.join(self._uncompared)} could not be compared, and may lack writes",
                 details=[f"{name}: {why}" for name, why in self._uncompared.items()],
-                resolution=f"Everything else is recovered. Start {first.host.name} and its MariaDB."
-                f"{if_lost} Then run: {self._command}",
+                resolution=f"Everything else is recovered. {_advise_start(members[0])} Then run: "
+                + self._command,
             )
 
     def _decide(self, differences: Sequence[Difference]) -> Iterator[Decision]:
@@ -242,3 +241,11 @@ class Equalizer:
             resolution="If another object has the same name, rename that one. If users change such "
             f"objects all the time, wait for a quieter moment. Then run: {self._command}",
         )
+
+
+def _advise_start(member: Member) -> str:
+    name = member.host.name
+    if parked(member):
+        return f"Bring {name} back: `onebaton unpark {name}`."
+    if_lost = f" If it is lost: `onebaton replace {name}`." if member.node else ""
+    return f"Check that {name} and its MariaDB run.{if_lost}"
