@@ -30,6 +30,8 @@ pytestmark = pytest.mark.timeout(3600)
 LAST_RELEASE, CLONES = "040cb993", "10.201.89.0/28"
 #: After the backup, the first VM migrates, and the second is resumed, written to and powered off.
 MOVED, RESUMED = "moved", "resumed"
+#: The disks of three VMs, and the persistent image. The other images are on a shared directory.
+LOCAL_FILES = 4
 OTHERS = [name for name in HABITS if name not in ON_THE_LEADER]
 
 
@@ -82,7 +84,7 @@ def test_backups_under_writes(site: FileSite, zone: Zone, administrator: Adminis
 def test_a_drill_compares_the_contents(site: FileSite, administrator: Administrator):
     with administrator.edit() as settings:
         settings["clones"] = {"subnets": [CLONES]}
-    assert "the 6 that have not changed since" in " ".join(
+    assert f"the {LOCAL_FILES} that have not changed since" in " ".join(
         administrator.onebaton("drill").out.split()
     )
     leader, path = site.locate_disk(site.read("vm", site.find("vm", "undeploy", -1)))
@@ -158,7 +160,7 @@ def test_recover_offers_the_disks_of_a_lost_leader(site: FileSite, administrator
     assert any("leads without the files of" in problem for problem in problems)
     error = administrator.onebaton("recover", status=FAILED).err
     offers = list_offers(error)
-    assert len(offers) == " ".join(error.split()).count("lacks no write") == 6
+    assert len(offers) == " ".join(error.split()).count("lacks no write") == LOCAL_FILES
     use_copies(administrator, offers, FAILED)  # the lost server cannot be compared
     administrator.onebaton("replace", node, "--yes")
     administrator.onebaton("recover")
@@ -175,6 +177,6 @@ def test_the_last_releases_backup_is_restored(site: FileSite, administrator: Adm
     wait_whole(site.estate, "a", timeout_s=TIMEOUT_S)
     assert {image.findtext("NAME") for image in site.list("image")} == images
     offers = list_offers(error)
-    assert len(offers) == 6
+    assert len(offers) == LOCAL_FILES
     use_copies(administrator, offers, 0)
     require_intact(site)
