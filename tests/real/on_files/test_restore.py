@@ -100,7 +100,7 @@ def test_a_drill_compares_the_contents(site: FileSite, administrator: Administra
 def test_all_nodes_are_destroyed_and_restored(
     site: FileSite, zone: Zone, administrator: Administrator
 ):
-    site.complete(operations.migrate(site, site.find("vm", MOVED, -1)))
+    site.complete(operations.migrate(site, site.find("vm", MOVED, -1), is_live=False))
     site.complete(operations.resume(site, resumed := site.find("vm", RESUMED, -1)))
     site.write(resumed)
     site.complete(operations.power_off(site, resumed))
