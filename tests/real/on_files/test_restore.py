@@ -112,7 +112,7 @@ def test_all_nodes_are_destroyed_and_restored(
     assert list_locked(site) == {MOVED, RESUMED}
     for name in (MOVED, RESUMED):
         for call in (site.call_as_user, site.call):
-            with pytest.raises(AssertionError, match=r"(?i)lock"):
+            with pytest.raises(AssertionError, match="Not authorized|locked"):
                 call("vm.action", "resume", site.find("vm", name, -1))
     assert len(list_hosts_running(site.estate, site.find("vm", MOVED, -1))) == 1
     with site.recording() as ledger:
