@@ -211,8 +211,8 @@ class RemovalGuard:
             )
         if lost := [*owners, *(one.id for one in versions)]:
             self.mover.warn(
-                f"the only copy of {name_some(lost)} may have been on {', '.join(names)}. A podman "
-                "host keeps the files in the node's volume (docs/recovery.md)"
+                f"the last version of {name_some(lost)} may have been on {', '.join(names)}. A "
+                "podman host keeps the files in the node's volume (docs/recovery.md)"
             )
 
 

@@ -216,7 +216,7 @@ def _create_machines(change: Change, *, is_resumed: bool) -> tuple[str, ...]:
 def _list_caveats(context: Context, backup: Backup, strays: tuple[str, ...]) -> tuple[str, ...]:
     """What a restored zone may not know, a sentence each."""
     at, running = moment(backup.holds_until), _describe_operations(context.api, observe(context))
-    warning = 'to correct what is locked, see "Discarding the writes" in docs/rollback.md'
+    warning = 'to correct what is locked, see "Restoring a zone" in docs/backups.md'
     return (
         f"it has every write that was acknowledged before {at} UTC (log index {backup.log_index})",
         f"the next {LOST_IDS} ids of virtual machines, images, networks and datastores are "

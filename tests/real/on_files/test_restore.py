@@ -11,7 +11,6 @@ import pytest
 from tests.bench.bench_release import export
 from tests.e2e.conftest import wait_whole
 from tests.e2e.containers import run_script
-from tests.e2e.running import wait_until
 from tests.real.administrator import FAILED, Administrator
 from tests.real.estate import Estate, find_hosts
 from tests.real.failover import TIMEOUT_S, wait_for_other_leader, wait_for_virtual_ip
@@ -137,12 +136,7 @@ def test_every_disk_has_its_contents_and_the_vms_resume(
     (host,) = list_hosts_running(estate, vm)
     estate.sh(host, f"virsh.real destroy one-{vm}")
     site.call("vm.unlock", vm)
-    wait_until(
-        "POWEROFF",
-        lambda: operations.state_of(site.read("vm", vm)) == operations.POWEROFF,
-        timeout_s=TIMEOUT_S,
-        interval_s=2,
-    )
+    site.complete(operations.power_off(site, vm))
     site.complete(operations.resume(site, vm))
     require_intact(site)
     work(site, *ON_THE_LEADER)
