@@ -68,6 +68,9 @@ def restore_zone(context: Context, name: str | None, gone: str | None) -> Report
         context.mover.offer = BackedUpVersions(context).offer
         context.mover.gather(observe(context))
         notes = _list_caveats(context, backup, record.strays)
+        # Missing files would fail a cloud check too, whose remedy is for another cause.
+        with change.reporting_failure(context.options.command_line("recover"), notes):
+            change.recovery.require_decided()
         notes += change.verify_cloud(strict=True, retry="verify", notes=notes)
         title = f"zone {context.config.zone.name} restored from the backup {backup.name}"
         return change.report(title, notes=notes, nothing=notes)

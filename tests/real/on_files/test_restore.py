@@ -48,7 +48,7 @@ def destroy(site: FileSite, *nodes: str) -> None:
 
 
 def list_offers(error: str) -> list[str]:
-    return re.findall(r"(\w+:\d+@\w+): [^@]*? in the backup:\w+, which is", " ".join(error.split()))
+    return re.findall(r"(\w+:\d+@\w+): [^@]*? in the backup \w+, which is", " ".join(error.split()))
 
 
 def use_copies(administrator: Administrator, names: list[str], status: int) -> None:
@@ -111,7 +111,7 @@ def test_all_nodes_are_destroyed_and_restored(
     assert list_locked(site) == {MOVED, RESUMED}
     for name in (MOVED, RESUMED):
         for call in (site.call_as_user, site.call):
-            with pytest.raises(AssertionError, match="Not authorized|locked"):
+            with pytest.raises(AssertionError, match=r"Not authorized|locked"):
                 call("vm.action", "resume", site.find("vm", name, -1))
     assert len(list_hosts_running(site.estate, site.find("vm", MOVED, -1))) == 1
     with site.recording() as ledger:

@@ -1,7 +1,7 @@
 """The newest backup's versions of the disks and images that no machine has."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import cached_property
 
 from onebaton.backup.backup import Backup, read_backups
@@ -46,9 +46,12 @@ class BackedUpVersions:
         for copy in (
             _as_copy(one, survey.leader) for one in newest[2].entries if one.path in paths
         ):
-            version = replace(survey.describe(copy), machine="the backup", location=backup.name)
+            version = survey.describe(copy)
             lacks = "no write" if survey.usage.is_current(copy) else "later writes"
-            yield f"{version}, which is {age} old; it lacks {lacks}"
+            yield (
+                f"{version.id}: {version.owner} in the backup {backup.name}, which is {age} old; "
+                f"it lacks {lacks}"
+            )
 
     def bring(self, name: str, machines: Machines) -> None:
         """Give the leader a hidden copy of this version, if only the backup has it."""
