@@ -354,15 +354,28 @@ def test_the_mark_of_a_replaced_count_stays_until_nothing_is_given_out_twice(
     cluster, twice = zone.cluster, ["VM 1 (a) and VM 2 (b) have the address 192.0.2.2"]
     repairer = SimpleNamespace(check=lambda _host: (), list_shared_addresses=lambda _host: twice)
     monkeypatch.setattr(Context, "repairer", repairer)
-    write(cluster, (table, "7", "<A><ALLOCATED>0 0</ALLOCATED></A>"))
-    skip(cluster, LEADER, (table, "7", "<A><ALLOCATED>0 0 1 1</ALLOCATED></A>"))
+    leases = (
+        "<A><AR_POOL><AR><ALLOCATED>{}</ALLOCATED></AR></AR_POOL><UPDATED_VMS>{}</UPDATED_VMS></A>"
+    )
+    write(cluster, (table, "7", leases.format("", "")))
+    skip(cluster, LEADER, (table, "7", leases.format("0 1", "<ID>1</ID>")))
     elect_again(cluster)
-    write(cluster, (table, "7", "<A><ALLOCATED>0 0 1 2</ALLOCATED></A>"))
+    write(cluster, (table, "7", leases.format("0 2", "<ID>2</ID>")))
     assert (zone.run("verify"), zone.run("rollout"), zone.run("recover", "--yes")) == (1, 4, 1)
     assert twice.pop() in zone.err
     assert cluster.machines[LEADER].database.marks
     assert (zone.run("recover"), zone.run("status")) == (0, 0)
     assert not cluster.machines[LEADER].database.marks
+
+
+def test_a_limit_that_a_stale_leader_has_undone_is_no_count(zone):
+    cluster, quota = zone.cluster, "<A><VM_QUOTA><VM><VMS>{}</VMS></VM></VM_QUOTA></A>".format
+    write(cluster, ("user_quotas", "7", quota(-1)))
+    skip(cluster, LEADER, ("user_quotas", "7", quota(5)))
+    elect_again(cluster)
+    write(cluster, ("user_quotas", "7", quota(-1)))
+    assert zone.run("recover", "--yes") == 1
+    assert "log: '5'" in zone.err
 
 
 def test_the_operator_can_choose_another_version_than_the_leaders(zone):

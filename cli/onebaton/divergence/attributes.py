@@ -1,13 +1,19 @@
 """A row's attributes: its XML body, or else its columns."""
 
+import re
 from collections import Counter
 from collections.abc import Iterator
 from xml.etree import ElementTree
 
-from onebaton.divergence.model import Version
+from onebaton.divergence.model import COUNTS, Version
 
 #: Pairs of a path, such as ``TEMPLATE/DISK/SIZE``, and a value.
 Attributes = Counter[tuple[str, str]]
+#: Leases, a network's VMs, VNC ports, used quotas, and the entry that a quota gets at its first use.
+_COUNTED = re.compile(
+    r"^(AR_POOL/AR/ALLOCATED|USED_LEASES|\w+_VMS/ID|map|[\w/]+_USED|\w+_QUOTA/\w+/ID)="
+    r"|^\w+_QUOTA/[\w/]+=-1$"
+)
 
 
 def read_attributes(version: Version) -> Attributes:
@@ -26,6 +32,14 @@ def _list_leaves(parent: ElementTree.Element, prefix: str = "") -> Iterator[tupl
             yield from _list_leaves(child, f"{prefix}{child.tag}/")
         elif text := (child.text or "").strip():
             yield f"{prefix}{child.tag}", text
+
+
+def read_settings(table: str, version: Version) -> Attributes:
+    """Without the counts: if a write to those was lost, neither version has the right ones."""
+    attributes = read_attributes(version)
+    if table not in COUNTS:
+        return attributes
+    return Counter(pair for pair in attributes.elements() if not _COUNTED.search("=".join(pair)))
 
 
 def is_undone(before: Attributes, changed: Attributes, later: Attributes) -> bool:

@@ -26,7 +26,7 @@ from onebaton.divergence.model import (
     Version,
 )
 from onebaton.divergence.ports import Databases, Snapshot
-from onebaton.divergence.rules import Evidence, judge, was_overwritten
+from onebaton.divergence.rules import Evidence, judge, may_be_stale, was_overwritten
 from onebaton.divergence.statements import parse
 from onebaton.errors import OnebatonError
 from onebaton.model.node import SshTarget
@@ -202,8 +202,12 @@ class _Comparison:
         logged = self.history.find_versions(known, columns)
         writes = [(row, entry) for (row, _), entry in skipped.items()]
         later = self.history.find_neighbours(writes)
-        doubtful = [(r, e) for r, e in writes if was_overwritten(None, e, later.get((r, e.index)))]
-        undecided = [(row, entry) for row, entry in doubtful if row not in settled.chosen]
+        doubtful = [(r, e) for r, e in writes if may_be_stale(e, later.get((r, e.index)))]
+        undecided = [
+            (row, entry)
+            for row, entry in doubtful
+            if row not in settled.chosen and was_overwritten(None, entry, later[row, entry.index])
+        ]
         previous = self.history.find_neighbours(undecided, backwards=True)
         lost = {
             row: Logged(entry.index, entry.write.impose(known[row]))

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
-from onebaton.divergence.attributes import is_undone, read_attributes
+from onebaton.divergence.attributes import is_undone, read_settings
 from onebaton.divergence.model import Cause, Difference, Entry, Logged, Row, Verb, Version
 from onebaton.model.zone import majority
 
@@ -38,22 +38,28 @@ class Evidence:
         return frozenset(server for server, own in self.versions.items() if own != version)
 
 
-def was_overwritten(previous: Entry | None, skipped: Entry, later: Entry | None) -> bool:
-    """Whether a leader that lacked the skipped write may have made the later one, and undone it.
+def may_be_stale(skipped: Entry, later: Entry | None) -> bool:
+    """Whether a leader that lacked the skipped write may have made the later one.
 
     The leader of the skipped record's own term has applied that record.
     """
-    if later is None or later.term == skipped.term or later.is_repair:
+    return later is not None and later.term != skipped.term and not later.is_repair
+
+
+def was_overwritten(previous: Entry | None, skipped: Entry, later: Entry | None) -> bool:
+    """Whether the later write may be stale, and has undone the skipped one."""
+    if later is None or not may_be_stale(skipped, later):
         return False
     verbs = skipped.write.verb, later.write.verb
     if verbs in ((Verb.DELETE, Verb.UPDATE), (Verb.INSERT, Verb.INSERT)):
         return True
     if not {*verbs} <= {Verb.UPDATE, Verb.REPLACE}:
         return False
-    changed, now = read_attributes(skipped.write.values), read_attributes(later.write.values)
+    read = partial(read_settings, skipped.write.table)
+    changed, now = read(skipped.write.values), read(later.write.values)
     if previous is None or previous.write.verb is Verb.UNKNOWN:
         return changed != now
-    return is_undone(read_attributes(previous.write.values), changed, now)
+    return is_undone(read(previous.write.values), changed, now)
 
 
 def judge(
