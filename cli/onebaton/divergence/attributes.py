@@ -9,7 +9,7 @@ from onebaton.divergence.model import COUNTS, Version
 
 #: Pairs of a path, such as ``TEMPLATE/DISK/SIZE``, and a value.
 Attributes = Counter[tuple[str, str]]
-#: Leases, a network's VMs, VNC ports, used quotas, and the entry that a quota gets at its first use.
+#: Leases, a network's VMs, VNC ports, used quotas, and a quota's entry from its first use.
 _COUNTED = re.compile(
     r"^(AR_POOL/AR/ALLOCATED|USED_LEASES|\w+_VMS/ID|map|[\w/]+_USED|\w+_QUOTA/\w+/ID)="
     r"|^\w+_QUOTA/[\w/]+=-1$"

@@ -86,6 +86,11 @@ def address_of(site: FileSite, vm: int) -> str:
     return site.read("vm", vm).findtext("TEMPLATE/NIC/IP")
 
 
+def change_nic(site: FileSite, vm: int, method: str, argument: int | str) -> None:
+    site.call(method, vm, argument)
+    wait_until(method, lambda: operations.state_of(site.read("vm", vm)) == operations.POWEROFF)
+
+
 def count_marks(site: FileSite) -> int:
     return sum(int(query(site.estate, server, MARKS)) for server in site.list_servers())
 
@@ -121,12 +126,9 @@ def test_recover_names_both_vms_and_keeps_the_marks(site: FileSite, administrato
 def test_the_remedy_leads_to_right_counts(site: FileSite, administrator: Administrator):
     third = site.find("vm", "third", -1)
     site.complete(operations.power_off(site, third))
-    for method, argument in (("vm.detachnic", 0), ("vm.attachnic", NIC)):
-        site.call(method, third, argument)
-        wait_until(
-            method, lambda: operations.state_of(site.read("vm", third)) == operations.POWEROFF
-        )
+    change_nic(site, third, "vm.detachnic", 0)
     administrator.onebaton("recover", "--yes")
+    change_nic(site, third, "vm.attachnic", NIC)
     administrator.onebaton("status")
     assert count_marks(site) == 0
     vms = [site.find("vm", name, -1) for name in ("first", "second", "third")]

@@ -32,9 +32,9 @@ def recount(context: Context, world: World, retry_command: str) -> Sequence[str]
         raise StepFailedError(
             f"an address or a port was given out twice: {name_some(twice, 1)}",
             details=twice[1:NAMED],
-            resolution="For an address, replace the NIC of one of the VMs (`onevm nic-detach`, "
-            "`onevm nic-attach`). For a port, undeploy and resume one of them. Then run: "
-            + retry_command,
+            resolution="For an address, detach the NIC from one of the VMs (`onevm nic-detach`). "
+            f"For a port, undeploy one of them. Then run: {retry_command}\nOnly after that, attach "
+            "a new NIC or resume the VM.",
         )
     if left := [*_of_counts(findings)]:
         raise StepFailedError(
