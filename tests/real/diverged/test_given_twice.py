@@ -4,9 +4,11 @@ A partition does not let a test choose the skipped records. So the follower's da
 the state that a skip leaves: the rows as they were before, and the records marked as unapplied.
 """
 
+import base64
 import contextlib
 import shlex
 import time
+import zlib
 from collections.abc import Iterator
 
 import pytest
@@ -138,8 +140,6 @@ def test_the_remedy_leads_to_right_counts(site: FileSite, administrator: Adminis
     assert (held, len(held)) == ({address_of(site, vm): vm for vm in vms}, 4)
     user = site.read("user", int(site.read("vm", third).findtext("UID")))
     assert user.findtext("VM_QUOTA/VM/VMS_USED") == "4"
-    taken = site.read("vm", vms[1]).findtext("TEMPLATE/GRAPHICS/PORT")
-    twin = site.allocate_vm("twin", SSH_SYSTEM, "", "")
-    site.call("vm.updateconf", twin, f"GRAPHICS = [ TYPE = VNC, PORT = {taken} ]", 1)
-    with pytest.raises(AssertionError, match="port"):
-        operations.place(site, twin, SSH_SYSTEM)
+    bitmap = query(site.estate, site.estate.leader(), "SELECT map FROM cluster_vnc_bitmap")
+    ports = [int(site.read("vm", vm).findtext("TEMPLATE/GRAPHICS/PORT")) for vm in vms]
+    assert int(zlib.decompress(base64.b64decode(bitmap)), 2) == sum(1 << port for port in ports)
