@@ -79,7 +79,7 @@ def main() -> int:
     peak_mb = max(mb for _, mb in runs["with"])
     say(f"{with_s:.1f} s and {without_s:.1f} s: {with_s / without_s:.2f} ×; {peak_mb:.0f} MB")
     say(f"entries in each archive: {counts}")
-    is_whole = sum(counts) > options.vms and options.changed in counts
+    is_whole = sum(counts) == options.vms and options.changed in counts
     return 0 if is_whole and with_s <= MAX_RATIO * without_s and peak_mb <= MAX_MB else 1
 
 

@@ -13,6 +13,7 @@ from tests.simulation.disk_users import digest_of, name_version
 from tests.simulation.playing_sequences import FAULTS, Sequence, play_sequence
 
 from onebaton.errors import DeadlineError, LockedError, RefusedError
+from onebaton.localfiles.mover import Mover
 from onebaton.localfiles.removal import RemovalGuard
 from onebaton.localfiles.usage import Usage
 from onebaton.model.facts import ConfigChange
@@ -384,3 +385,10 @@ def test_recover_fails_while_a_disk_is_on_no_machine(zone):
     assert zone.run("recover") == 1
     assert "VM 12 (web12): no front-end has them" in zone.err
     assert zone.run("recover", "--accept-loss", "vm:12") == 0, zone.err
+
+
+@pytest.mark.parametrize("word", ["/", "/var/lib/one", "/var/lib/one/datastores/0/*", "vm_pool"])
+def test_only_its_own_name_gives_a_disk_up(word):
+    path = owner_of("12").path
+    assert not Mover(None, None, None, accepted={word}).accepts(path)
+    assert Mover(None, None, None, accepted={path}).accepts(path)

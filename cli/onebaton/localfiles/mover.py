@@ -6,7 +6,6 @@ from functools import cached_property
 from posixpath import basename
 
 from onebaton.concurrency.parallel import on_each
-from onebaton.config.inventory import is_accepted
 from onebaton.errors import LockedError, OnebatonError, RefusedError, StepFailedError
 from onebaton.localfiles.model import NAMED, Copy, Owner, SetAside, stem_of
 from onebaton.localfiles.notes import FileNotes
@@ -68,8 +67,8 @@ class Mover:
         self.reporter.note(text)
 
     def accepts(self, loss: str) -> bool:
-        """A disk or an image has to be named: no pattern gives one up."""
-        return is_accepted(loss, [word for word in self.accepted if "*" not in word])
+        """A disk or an image has to be named: no pattern or parent directory gives one up."""
+        return loss in self.accepted
 
     def survey(self, machines: Machines) -> Survey:
         """List all machines; raises an error unless the leader's files and database were read."""
