@@ -191,7 +191,8 @@ def test_nothing_is_repeated_while_the_former_leader_does_not_answer(zone: Comma
     assert (zone.run("recover", "--yes"), cluster.cloud.performed) == (1, {})
     assert "--accept-loss results:z-a1" in " ".join(zone.err.split())
     machine.reachable = returns
-    assert zone.run("recover", "--accept-loss", "results:z-a1") == 0, zone.err
+    assert zone.run("recover", "--accept-loss", "results:z-a1") == (not returns), zone.err
+    assert ("z-a1 could not be compared" in zone.err) == (not returns)
     cluster.cloud.assert_settled()
     assert cluster.cloud.performed["deliver 0"] == returns
 

@@ -318,7 +318,7 @@ def test_the_disk_of_a_node_that_has_vanished_is_given_up_only_by_name(zone, is_
     zone.cluster.vanish("z-a1")
     zone.refused("replace", "z-a1", "--yes", naming="--accept-loss vm:12")
     assert zone.run("replace", "z-a1", "--yes", "--accept-loss", "vm:12") == 0, zone.err
-    assert "only copy of VM 12 (web12)" in zone.out
+    assert "last version of VM 12 (web12)" in zone.out
 
 
 def test_no_decision_is_needed_if_another_machine_has_the_current_version(zone):
@@ -392,3 +392,15 @@ def test_only_its_own_name_gives_a_disk_up(word):
     path = owner_of("12").path
     assert not Mover(None, None, None, accepted={word}).accepts(path)
     assert Mover(None, None, None, accepted={path}).accepts(path)
+
+
+def test_destroy_spares_a_zone_that_runs_on_other_machines_too(tmp_path, monkeypatch, capsys):
+    zone = commands(tmp_path, running_zone(desired(3), own=False), monkeypatch, capsys)
+    assert zone.run("rollout", "--until", "joined") == 0, zone.err
+    zone.refused("destroy", "--yes", naming="`onebaton abort`")
+    assert zone.run("abort", "--yes") == 0, zone.err
+    assert zone.run("rollout", "--until", "provisioned") == 0, zone.err
+    node, leader = zone.cluster.platform.nodes()[0].spec.name, zone.cluster.leader.machine
+    undeploy(zone.cluster, node)
+    assert zone.run("destroy", "--yes") == 0, zone.err
+    assert read_disks(zone.cluster) == {leader: {"12": "data"}}

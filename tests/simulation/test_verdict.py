@@ -6,6 +6,7 @@ import re
 from collections import Counter
 
 import pytest
+from tests.fakes.configurations import FakeConfigurations, as_written
 from tests.fakes.desired import desired
 from tests.fakes.simulated.cluster import SimulatedCluster
 from tests.fakes.simulated.commands import Commands, commands
@@ -69,7 +70,10 @@ def ask(zone: Commands, words: tuple[str, ...]) -> tuple[bool, bool, int]:
 
 
 def test_a_problem_in_the_text_is_in_the_json_and_in_the_exit_status(tmp_path, monkeypatch, capsys):
-    seen = Counter()
+    seen, files = Counter(), {f"z-a{number + 1}": as_written(number) for number in range(3)}
+    monkeypatch.setattr(
+        "onebaton.usecases.drift.Configurations", lambda *_: FakeConfigurations(files)
+    )
     for seed in range(40):
         chance, cluster = random.Random(seed), running_zone(desired(3), leader=seed % 3)
         zone = commands(tmp_path / str(seed), cluster, monkeypatch, capsys)
@@ -85,7 +89,7 @@ def test_a_problem_in_the_text_is_in_the_json_and_in_the_exit_status(tmp_path, m
             in_text, in_json, status = ask(zone, words)
             assert in_text == in_json == bool(status), (seed, words, troubles, zone.err)
             seen[words[0], in_text] += 1
-    # The simulated nodes have no files of OpenNebula, so they always drift.
+    # The nodes run an earlier image than the configured one, so they always drift.
     assert {*seen, ("drift", False)} == {(w[0], found) for w in COMMANDS for found in (False, True)}
 
 

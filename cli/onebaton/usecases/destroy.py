@@ -3,8 +3,10 @@
 from onebaton.backup.backup import latest
 from onebaton.backup.restore import restore_note
 from onebaton.context import Context
+from onebaton.errors import OnebatonError, RefusedError
 from onebaton.model.cutover import CutoverState
 from onebaton.workflows.change.change import begin_change
+from onebaton.workflows.observation import observe_once
 
 
 def destroy_zone(context: Context) -> str:
@@ -17,11 +19,12 @@ def destroy_zone(context: Context) -> str:
     names = ", ".join(node.spec.name for node in context.platform.nodes())
     if not _has_leftovers(context) and not names:
         return "there is nothing to destroy"
+    is_outlived = bool(names) and _has_other_servers(context)
     what = f"{names} and all that is on them" if names else "what is left of it"
     context.confirm(f"destroy zone {zone}: {what}", zone)
     with begin_change(context, "destroy"):
         nodes = context.platform.nodes()
-        context.removal.gives_up_all = True
+        context.removal.gives_up_all = not is_outlived
         context.platform.apply([])
         context.mover.notes.forget()
         restore_note(context.store).forget()
@@ -32,6 +35,23 @@ def destroy_zone(context: Context) -> str:
         notes.deletion.forget()
         _forget_cut_over(context, {node.spec.address for node in nodes})
     return f"destroyed {', '.join(node.spec.name for node in nodes) or 'what was left'}"
+
+
+def _has_other_servers(context: Context) -> bool:
+    """Whether the zone lives on, on machines that are no nodes. It must not lose a server."""
+    try:
+        members = observe_once(context).members
+    except OnebatonError:
+        return False
+    if not any(member.node is None and member.raft is not None for member in members):
+        return False
+    if listed := [member.host.name for member in members if member.node is not None]:
+        raise RefusedError(
+            f"the zone also runs on your own machines, and still counts on {', '.join(listed)}",
+            resolution="If a rollout has added these nodes: `onebaton abort`. Otherwise stop each "
+            "one's server, and remove it with `onezone server-del`. Then run this again.",
+        )
+    return True
 
 
 def _has_leftovers(context: Context) -> bool:

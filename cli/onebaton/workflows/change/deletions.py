@@ -8,7 +8,7 @@ seems to. Nothing shows that, and only another election ends it.
 from dataclasses import dataclass
 
 from onebaton.model.world import World
-from onebaton.rollout.events import Event, Observed, StepBegun, StepEnded
+from onebaton.rollout.events import Event, Observed, StepBegun
 from onebaton.rollout.progress import Deletion
 from onebaton.rollout.steps.retire import Fence, Retire
 from onebaton.state.store import Note
@@ -16,24 +16,19 @@ from onebaton.state.store import Note
 
 @dataclass
 class DeletionWatch:
-    """Keeps a note for as long as a step deletes a server. A step that fails leaves it behind."""
+    """Notes each deletion before it begins, and forgets it when the same leader is seen again."""
 
     note: Note[Deletion]
     _term: int = 0
-    _is_own: bool = False
 
     def on(self, event: Event) -> None:
         match event:
             case Observed(world, False) if world.leader and world.leader.raft:
                 self._term = world.leader.raft.term
-            case StepBegun(Retire() | Fence() as step):
-                earlier = self.note.load()
-                self._is_own = earlier is None or earlier.term == self._term
-                if self._is_own:
-                    self.note.save(Deletion(step.server.name, self._term))
-            case StepEnded(row) if self._is_own and row.outcome in ("done", "skipped"):
-                self._is_own = False
-                self.note.forget()
+                if (deletion := self.note.load()) and deletion.term == self._term:
+                    self.note.forget()
+            case StepBegun(Retire() | Fence() as step) if self.note.load() is None:
+                self.note.save(Deletion(step.server.name, self._term))
 
 
 def find_miscounted(note: Note[Deletion], world: World) -> str:
