@@ -90,7 +90,7 @@ def test_cut_over(zone: Zone, administrator: Administrator):
     for text in (
         rollout.out[rollout.out.rindex("\nwarning: ") :],
         first_line_of_report(administrator),
-        administrator.onebaton("status").out,
+        administrator.onebaton("status", status=FAILED).out,
         administrator.onebaton("doctor").out,
         administrator.onebaton("drift", status=CHANGES).out,
     ):

@@ -362,6 +362,7 @@ def test_the_mark_of_a_replaced_count_stays_until_nothing_is_given_out_twice(
     elect_again(cluster)
     write(cluster, (table, "7", leases.format("0 2", "<ID>2</ID>")))
     assert (zone.run("verify"), zone.run("rollout"), zone.run("recover", "--yes")) == (1, 4, 1)
+    assert zone.run("recover", "--use-row", f"*@{LEADER}") == 1
     assert twice.pop() in zone.err
     assert cluster.machines[LEADER].database.marks
     assert (zone.run("recover"), zone.run("status")) == (0, 0)

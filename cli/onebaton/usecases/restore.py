@@ -52,10 +52,11 @@ def restore_zone(context: Context, name: str | None, gone: str | None) -> Report
             _require_silence(context)
             context.reporter.progress(f"reading the backup {backup.name}")
             store, catalogue = open_disks(context, backup)
-            for snapshot in backup.snapshots:
+            archives = [*map(store.find, catalogue.sizes_kib)]
+            # They are large, and read again below. But a stopped node may have the same disks.
+            is_destructive = any(n.state is NodeState.STOPPED for n in context.platform.nodes())
+            for snapshot in (*backup.snapshots, *(archives if is_destructive else ())):
                 context.backups.check(snapshot)
-            for path in catalogue.sizes_kib:
-                store.find(path)
             # Reading it may have taken long, and a zone that was switched off may be back.
             _require_silence(context)
             if record is None:

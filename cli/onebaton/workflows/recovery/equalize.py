@@ -144,18 +144,18 @@ class Equalizer:
         if not differences or any(one.cause is not Cause.UNCOUNTED for one in differences):
             return False
         self.change.lock.require()
-        if not all(map(self._find_choice, differences)):
-            try:
-                self.notes += recount(self.change.context, self.world, self._command)
-            except OnebatonError as error:
+        try:
+            self.notes += recount(self.change.context, self.world, self._command)
+        except OnebatonError as error:
+            # Only a row's own name accepts that, and no pattern.
+            if not {str(one.row) for one in differences} <= {one.rows for one in self.choices}:
                 leader = leader_of(self.world).host.name
                 rows = (shlex.quote(f"{one.row}@{leader}") for one in differences)
                 keep = " ".join(f"--use-row {row}" for row in rows)
-                error.resolution = (
-                    f"{error.resolution}\nTo keep the counts as they are, add: {keep}"
-                )
+                error.resolution = f"{error.resolution}\nTo accept it as it is, add: {keep}"
                 self.failure = error
                 return False
+            self.notes.append(f"accepted as it is: {error.message}")
         self._recounted |= {difference.row for difference in differences}
         return True
 
