@@ -85,7 +85,8 @@ class LeaderDisks:
 
     def _reuse(self, survey: Survey, copies: Sequence[Copy]) -> list[Copy]:
         """Forget what users have removed; returns the copies that no archive has."""
-        needed = {one.path for one in (*survey.local_owners, *copies)}.union(survey.missing)
+        needed = {owner.path for owner in survey.local_owners} | {copy.path for copy in copies}
+        needed |= survey.missing.keys()
         kept = [e for e in self.catalogue.entries if e.path in needed or survey.is_busy(e.path)]
         reusable, lacking = self.catalogue.list_reusable(), []
         for copy in copies:

@@ -6,6 +6,7 @@ Each test starts from the result of the previous one. All data is checked by its
 import json
 import os
 import re
+import time
 
 import pytest
 from tests.bench.bench_release import export
@@ -75,9 +76,14 @@ def test_backups_under_writes(site: FileSite, zone: Zone, administrator: Adminis
     with zone.under_writes("backups"), working(site, absent=OTHERS):
         administrator.onebaton("backup")
         administrator.onebaton("backup")
+        administrator.onebaton("backup", "verify")
     work(site, "undeploy")
     with zone.under_writes("the log's backup"):
+        began = time.monotonic()
         administrator.onebaton("backup", "--log")
+    # A backup promises the writes from before its start.
+    zone.writes[:] = [write for write in zone.writes if write.acknowledged < began]
+    assert len(zone.writes) > 100
 
 
 def test_a_drill_compares_the_contents(site: FileSite, administrator: Administrator):
@@ -174,3 +180,12 @@ def test_the_last_releases_backup_is_restored(site: FileSite, administrator: Adm
     assert len(offers) == LOCAL_FILES
     use_copies(administrator, offers, 0)
     require_intact(site)
+
+
+def test_prune_keeps_the_disks_that_an_older_backup_has_stored(administrator: Administrator):
+    administrator.onebaton("backup")
+    with administrator.edit() as settings:
+        settings["backup"]["keep"] = {"daily": 1, "weekly": 0}
+    assert "removed 2" in administrator.onebaton("backup", "prune").out
+    assert "all 1 backups are intact" in administrator.onebaton("backup", "verify").out
+    assert f"the {LOCAL_FILES} that" in " ".join(administrator.onebaton("drill").out.split())
