@@ -118,6 +118,6 @@ def test_a_damaged_archive_puts_nothing_in_use(two: Machines, backups: Backups, 
     backups.make()
     store, catalogue = backups.store, backups.catalogue
     max((tmp_path / "store/data").glob("*/*"), key=lambda file: file.stat().st_size).unlink()
-    with pytest.raises(StepFailedError, match="restic"):
+    with pytest.raises(StepFailedError, match="reading the archive failed"):
         list(store.load(backups.archives, catalogue, two.new))
     assert two.as_root(two.new, f"find {STORES}/0 -name 12 ! -path '*/incoming/*'") == ""
