@@ -12,7 +12,7 @@ from onebaton.util.lists import grouped
 
 #: An archive is always read whole. Only a single entry makes it larger than this.
 ARCHIVE_KIB = 4 << 20
-#: The entries of an archive are stored anew once they are less than this share of it.
+#: The entries of an archive are stored again once they are less than this share of it.
 LEAST_SHARE = 0.5
 
 

@@ -59,7 +59,7 @@ def _prepare_disks(
     try:
         listed = store.read_catalogue(path)
     except (StepFailedError, UnreadableError) as error:
-        context.reporter.warn(f"all disks and images are stored anew: {error.message}")
+        context.reporter.warn(f"all disks and images are stored again: {error.message}")
         listed, path = Catalogue(), ""
     catalogue = listed.keep(one for one in listed.entries if one.archive in store.snapshots)
     path, leader = path if catalogue == listed else "", leader_of(world).host

@@ -25,7 +25,7 @@ def test_an_archive_has_one_directory_and_a_limited_size():
     assert sizes == [[half, half], [1], [3 * half], [1]]
 
 
-def test_the_rest_of_a_mostly_deleted_archive_is_stored_anew():
+def test_the_rest_of_a_mostly_deleted_archive_is_stored_again():
     entries = stored("1", "a", 5), stored("2", "b", 4)
     assert [*Catalogue(entries, {"a": 10, "b": 10}).list_reusable()] == [("/ds/0/1", "v")]
 
