@@ -2,7 +2,6 @@
 
 import os
 import subprocess
-import time
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -28,6 +27,10 @@ TOOLS = {
         while [ "$1" != -- ]; do shift; done
         cd "$MACHINES/$2" 2>/dev/null || { echo "Could not resolve hostname $2" >&2; exit 255; }
         [ ! -e hangs ] || exec sleep 60
+        if [ -e waits ]; then
+            rm waits
+            while ls ../*/waits >/dev/null 2>&1; do sleep 0.2; done
+        fi
         echo "Welcome"
         sed 's,/etc/os-release,./os-release,g' | sh""",
     "dpkg-query": """
@@ -116,13 +119,18 @@ def test_a_host_that_cannot_be_read_is_unknown(lab):
     assert found["gone; exit"] == Unknown("Could not resolve hostname gone; exit")
 
 
-def test_hosts_that_hang_share_one_deadline(lab, monkeypatch):
+def test_hosts_that_hang_have_a_deadline(lab, monkeypatch):
     monkeypatch.setattr(probe, "LOGIN_S", 1)
     for number in range(20):
         lab.host(f"kvm{number}", {"hangs": ""})
-    begin = time.monotonic()
     assert {found for _, found in lab.survey().software} == {Unknown(probe.NO_ANSWER)}
-    assert time.monotonic() - begin < 15
+
+
+def test_hosts_are_asked_at_the_same_time(lab):
+    """Each of them answers only after all have been logged in to."""
+    for number in range(20):
+        lab.host(f"kvm{number}", {"os-release": DEBIAN, "waits": ""})
+    assert [isinstance(found, Unknown) for _, found in lab.survey().software] == [False] * 20
 
 
 def test_drivers_are_listed_and_only_machines_are_asked(lab):
