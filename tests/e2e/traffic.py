@@ -191,7 +191,7 @@ class Traffic(Clients):
         return len(self.acknowledged) / max(self.ended - self.began, 1e-9)
 
     def show(self) -> None:
-        """Print what clients noticed, for a human to judge; the demo and the benches judge it."""
+        """Print what clients noticed, for a human to judge; only the benchmarks have limits."""
         gap_s, begin, _ = self.writes["vip"].longest_gap()
         print(  # noqa: T201 - for a human to read
             f"{len(self.acknowledged)} acknowledged writes, {self.rate():.1f} a second; longest "
