@@ -20,6 +20,10 @@ from onebaton.views import ReportView
 
 app = new_app()
 
+Reviewed = Annotated[
+    bool, Option("--reviewed", help="Carry out the reviewed plan that began this rollout.")
+]
+
 
 @command(app, "plan")
 def plan(
@@ -52,7 +56,7 @@ def plan(
 
 
 @command(app, "rollout")
-def rollout(call: Call) -> Answer:
+def rollout(call: Call, *, reviewed: Reviewed = False) -> Answer:
     """Upgrade the zone to the configured image, step by step.
 
     On a terminal it shows its plan and asks first. If the database schema changes, this is a
@@ -60,6 +64,8 @@ def rollout(call: Call) -> Answer:
     If the rollout is interrupted, run it again. The exit status is 3 if it waits for your approval
     with `onebaton continue`.
     """
+    if reviewed:
+        return _answer(usecases.rollout.resume_reviewed(call.obj))
     return _answer(usecases.rollout.roll_out(call.obj, plan_viewer(call)))
 
 
@@ -70,9 +76,7 @@ def approve(
         str | None, Option("--as", metavar="NAME", help="Who approves; by default user@machine.")
     ] = None,
     *,
-    reviewed: Annotated[
-        bool, Option("--reviewed", help="Carry out the reviewed plan that began this rollout.")
-    ] = False,
+    reviewed: Reviewed = False,
 ) -> Answer:
     """Approve the next stage of a waiting rollout, and resume the rollout.
 

@@ -123,10 +123,20 @@ def approve_and_resume(
             context.reporter.note(
                 f"{name} approves the stage {stage}, with {len(steps)} steps left"
             )
-    if is_reviewed and context.options.plan is None:
-        with context.derive(plan=fetch_plan_file(context)) as reviewed:
-            return roll_out(reviewed)
-    return roll_out(context)
+    return resume_reviewed(context) if is_reviewed else roll_out(context)
+
+
+def resume_reviewed(context: Context) -> ReportView:
+    """Resume the unfinished rollout with the reviewed plan that began it."""
+    if context.notes.rollout.load() is None:
+        # With --break-lock, this removes the lock of a job that was killed before its first step.
+        with begin_change(context, "rollout"):
+            raise RefusedError(
+                "no rollout is unfinished, and no run holds the lock",
+                resolution="To begin one, run its job again, or pass its plan with --plan.",
+            )
+    with context.derive(plan=context.options.plan or fetch_plan_file(context)) as reviewed:
+        return roll_out(reviewed)
 
 
 def _may_wait(decision: Decision) -> bool:

@@ -6,12 +6,14 @@
 # ONEBATON_BAKE      false: do not bake
 # ONEBATON_REHEARSE  false: do not rehearse
 set -euo pipefail
+# shellcheck source-path=SCRIPTDIR source=logged.sh
+. "$(dirname "$0")/logged.sh"
 
 rm -f plan.json plan.md plan.log
 status=0 options=()
 [ "${ONEBATON_BAKE:-}" = false ] || options+=(--bake)
 [ "${ONEBATON_REHEARSE:-}" = false ] || options+=(--rehearse)
-onebaton plan --plain --out plan.json --markdown plan.md "${options[@]}" 2>&1 | tee plan.log ||
+logged plan.log onebaton plan --plain --out plan.json --markdown plan.md "${options[@]}" ||
   status=$?
 case $status in
   # 3: changes are pending.

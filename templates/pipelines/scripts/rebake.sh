@@ -7,10 +7,13 @@
 # ONEBATON_CONFIG  the cluster's configuration
 # ONEBATON_ZONE    name of the zone
 set -euo pipefail
+# shellcheck source-path=SCRIPTDIR source=logged.sh
+. "$(dirname "$0")/logged.sh"
 
 here=$(dirname "$0") packages=${ONEBATON_CONFIG%.*}.packages
 status=0
-onebaton rebake --plain --packages "$packages" > newer.txt || status=$?
+rebake() { exec onebaton rebake --plain --packages "$packages" > newer.txt; }
+logged /dev/null rebake || status=$?
 cat newer.txt
 case $status in
   0) exit 0 ;;
@@ -24,7 +27,8 @@ if [ -z "$changed" ]; then
   exit 3
 fi
 # If planning fails, plan.md contains the reason.
-bash "$here/plan.sh" || true
+logged /dev/null bash "$here/plan.sh" || true
+if "$is_cancelled"; then exit 130; fi
 {
   printf '~~~~text\n%s\n~~~~\n\n' "$(head -c 10000 newer.txt)"
   head -c 50000 plan.md

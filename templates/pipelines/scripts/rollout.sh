@@ -4,24 +4,27 @@
 # report.md is the comment, and report.html is the full report if the run saved one.
 # A rollout that waits for an approval (status 3) has not failed.
 #
-# ONEBATON_ZONE  name of the zone; identifies the comment
-# RUN_URL        link to this pipeline run
+# ONEBATON_ZONE        name of the zone; identifies the comment
+# ONEBATON_BREAK_LOCK  true: take over the lock of a job that was killed
+# RUN_URL              link to this pipeline run
 set -euo pipefail
+# shellcheck source-path=SCRIPTDIR source=logged.sh
+. "$(dirname "$0")/logged.sh"
 
 rm -f report.md report.html report.json before.json rollout.log
 newest() { onebaton report last --format json --out "$1" > /dev/null 2>&1 || rm -f "$1"; }
 
 newest before.json
-set +e
-onebaton "$@" 2>&1 | tee rollout.log
-status=${PIPESTATUS[0]}
-set -e
+[ "${ONEBATON_BREAK_LOCK:-}" != true ] || set -- "$@" --break-lock
+status=0
+logged rollout.log onebaton "$@" || status=$?
 newest report.json
 
 case $status in
   0) outcome="finished" ;;
   3) outcome="is waiting for approval: \`onebaton continue\`" ;;
   4) outcome="was refused; nothing more was changed" ;;
+  130) outcome="was cancelled; run the job again to resume" ;;
   *) outcome="failed (status $status)" ;;
 esac
 {

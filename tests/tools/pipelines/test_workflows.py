@@ -14,7 +14,7 @@ pytestmark = pytest.mark.integration
 
 BIN = Path(sys.executable).parent
 WORKFLOWS = ("night", "plan", "rebake", "rollout")
-MANUAL = ("continue", "abort", "rollback", "rollback-discarding-writes", "finalize")
+MANUAL = ("continue", "resume", "abort", "rollback", "rollback-discarding-writes", "finalize")
 #: The variables that give a job more than read access, or a runner that has it.
 PRIVILEGE = re.compile(r"ONEBATON_(AWS_[A-Z]+_ROLE|SIGN_KEY|ROLLOUT_RUNNER)")
 ROLLOUT_PRIVILEGES = {"AWS_ROLLOUT_ROLE", "ROLLOUT_RUNNER"}
@@ -96,7 +96,7 @@ def test_actionlint_passes(repository):
 
 def test_shellcheck_passes(repository, github, gitlab, tmp_path):
     scripts = sorted(repository.glob(".git[hl]*/onebaton/*.sh"))
-    assert len(scripts) == 18
+    assert len(scripts) == 20
     blocks = [step["run"] for job in github.values() for step in job["steps"] if "run" in step]
     for job in gitlab.values():
         lines = [*job["before_script"], *job["script"]]
