@@ -8,6 +8,7 @@ from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
+from onebaton import process
 from onebaton.backup.restic import Restic, locate
 from onebaton.clone.clone import CONFIG_FILE
 from onebaton.config.load import load
@@ -19,6 +20,7 @@ from onebaton.definition.records import Definitions
 from onebaton.divergence.adapter import SshDatabases
 from onebaton.divergence.check import DivergenceCheck
 from onebaton.divergence.ports import Databases
+from onebaton.environment import EVERYTHING
 from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.federation.api import OneFederation
 from onebaton.federation.master import Master
@@ -54,6 +56,7 @@ from onebaton.node.state_copy import StateCopies
 from onebaton.notes import Notes, open_notes
 from onebaton.options import Options
 from onebaton.platform.factory import make_platform
+from onebaton.platform.terraform import ClusterLock
 from onebaton.ports import (
     CutoverPorts,
     Hypervisors,
@@ -112,6 +115,7 @@ class Context(contextlib.ExitStack):
     def __init__(self, options: Options, reporter: Reporter, confirm: Confirm) -> None:
         super().__init__()
         self.options, self.reporter, self.confirm = options, reporter, confirm
+        self._lock = ClusterLock(may_break=options.break_lock)
 
     def derive(self, **options: Any) -> Self:  # noqa: ANN401 - fields of Options
         """A new context with other options, for instance of a clone."""
@@ -186,10 +190,18 @@ class Context(contextlib.ExitStack):
     def notes(self) -> Notes:
         return open_notes(self.store, DirectoryStore(self.config.local_directory))
 
-    def hold_lock(self, command: str) -> contextlib.AbstractContextManager[Lock]:
+    @contextlib.contextmanager
+    def hold_lock(self, command: str) -> Iterator[Lock]:
         """Lock the state; other runs are shown ``command``, the words without options."""
         line = self.options.command_line(command)
-        return held(self.store, self.clock, self.reporter, line, break_lock=self.options.break_lock)
+        with held(
+            self.store, self.clock, self.reporter, line, break_lock=self.options.break_lock
+        ) as lock:
+            self._lock.is_held = True
+            try:
+                yield lock
+            finally:
+                self._lock.is_held = False
 
     @cached_property
     def lock_files(self) -> LockFiles:
@@ -388,7 +400,9 @@ class Context(contextlib.ExitStack):
         return with_revisions(platform, self.definitions)
 
     def _open_platform(self) -> Platform:
-        return make_platform(self.config, self.reporter, self.clock, lambda: self.ssh, self)
+        return make_platform(
+            self.config, self.reporter, self.clock, lambda: self.ssh, self, lock=self._lock
+        )
 
     @cached_property
     def ssh(self) -> Ssh:
@@ -589,7 +603,9 @@ class Context(contextlib.ExitStack):
     def run_hook(
         self, command: Sequence[str], variables: Mapping[str, str], timeout_s: float, what: str
     ) -> int:
-        return run_program(self.reporter, command, variables, timeout_s, what)
+        # A hook gets the operator's whole environment, also if it is one of onebaton's tools.
+        environment = {**process.inherited(EVERYTHING), **variables}
+        return run_program(self.reporter, command, environment, timeout_s, what)
 
     @contextlib.contextmanager
     def open_webhook(self) -> Iterator[Notify]:

@@ -1,7 +1,8 @@
 """Starts all subprocesses.
 
 Each gets a timeout, and its own session so that ^C reaches only onebaton. Secrets go through
-standard input or the environment, never through arguments, which all users can read.
+standard input or the environment, never through arguments, which all users can read. Each inherits
+only the variables that ``environment.py`` lists for it.
 """
 
 import contextlib
@@ -17,6 +18,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO
 
+from onebaton.environment import EVERYTHING, Needs, needs_of
 from onebaton.errors import DeadlineError, StepFailedError, UnavailableError
 
 #: Number of output lines that an error message shows.
@@ -82,12 +84,22 @@ def withhold(variable: str) -> None:
     _WITHHELD.add(variable)
 
 
+def inherited(needs: Needs) -> dict[str, str]:
+    """The part of this process's environment that a program with these needs gets."""
+    return {
+        name: value
+        for name, value in os.environ.items()
+        if name not in _WITHHELD and needs.includes(name)
+    }
+
+
 def run(
     argv: Sequence[str],
     *,
     timeout_s: float,
     stdin: Input | None = None,
     env: Mapping[str, str] | None = None,
+    needs: Needs | None = None,
     cwd: Path | None = None,
     check: bool = True,
     what: str | None = None,
@@ -95,13 +107,14 @@ def run(
 ) -> Completed:
     """Run a program to completion.
 
-    :param env: added to this process's environment.
+    :param env: added to the variables that it inherits.
+    :param needs: which variables it inherits; by default, its name decides.
     :param on_line: called with each line of standard output as it comes, from another thread.
     :raises ProgramError: if ``check`` and the status is not 0.
     :raises DeadlineError: after ``timeout_s`` seconds; the program is terminated.
     :raises UnavailableError: if it cannot be started.
     """
-    process = _start(argv, stdin=stdin is not None, env=env, cwd=cwd)
+    process = _start(argv, stdin=stdin is not None, env=env, needs=needs, cwd=cwd)
     lines: list[str] = []
     errors: list[str] = []
     threads = [_reader(process.stdout, lines, on_line), _reader(process.stderr, errors, None)]
@@ -129,7 +142,7 @@ def run(
 
 def attach(argv: Sequence[str]) -> int:
     """Run an operator's own command with this terminal and no timeout; returns its exit status."""
-    status = subprocess.call(list(argv), env=_environment(None))
+    status = subprocess.call(list(argv), env=inherited(EVERYTHING))
     return status if status >= 0 else 128 - status
 
 
@@ -181,13 +194,17 @@ class Pipe:
 
 @contextlib.contextmanager
 def pipe(
-    argv: Sequence[str], *, stdin: bool | IO[bytes], env: Mapping[str, str] | None = None
+    argv: Sequence[str],
+    *,
+    stdin: bool | IO[bytes],
+    env: Mapping[str, str] | None = None,
+    needs: Needs | None = None,
 ) -> Iterator[Pipe]:
     """Start a program for streaming; it is terminated after the block.
 
     :param stdin: give it a standard input to write to; or a file that it reads.
     """
-    process = _start(argv, stdin=stdin, env=env, cwd=None)
+    process = _start(argv, stdin=stdin, env=env, needs=needs, cwd=None)
     handle = Pipe(tuple(argv), process)
     handle.reader = _reader(process.stderr, handle.errors, None)
     try:
@@ -205,7 +222,8 @@ def cleaning_up(
     The program waits for the end of its standard input, which only this process holds open.
     """
     wait_then_run = 'cat >/dev/null; exec "$@" >/dev/null 2>&1'
-    with pipe(["sh", "-c", wait_then_run, "sh", *argv], stdin=True, env=env) as waiting:
+    words = ["sh", "-c", wait_then_run, "sh", *argv]
+    with pipe(words, stdin=True, env=env, needs=needs_of(argv[0])) as waiting:
         try:
             yield
         finally:
@@ -214,7 +232,12 @@ def cleaning_up(
 
 
 def _start(
-    argv: Sequence[str], *, stdin: bool | IO[bytes], env: Mapping[str, str] | None, cwd: Path | None
+    argv: Sequence[str],
+    *,
+    stdin: bool | IO[bytes],
+    env: Mapping[str, str] | None,
+    needs: Needs | None,
+    cwd: Path | None,
 ) -> "subprocess.Popen[bytes]":
     try:
         return subprocess.Popen(
@@ -222,7 +245,7 @@ def _start(
             stdin=subprocess.PIPE if stdin is True else stdin or subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
-            env=_environment(env),
+            env={**inherited(needs or needs_of(argv[0])), **(env or {})},
             cwd=cwd,
             start_new_session=True,
         )
@@ -235,11 +258,6 @@ def _start(
         raise UnavailableError(
             f"{argv[0]} cannot be started: {error.strerror}", resolution=REMEDY
         ) from error
-
-
-def _environment(added: Mapping[str, str] | None) -> dict[str, str]:
-    inherited = {name: value for name, value in os.environ.items() if name not in _WITHHELD}
-    return {**inherited, **(added or {})}
 
 
 def _reader(

@@ -30,6 +30,8 @@ class Session:
         sys.addaudithook(session.guard.audit)
         _prepend("PYTHONPATH", HERE / "site")
         os.environ.update(TEST_NETWORK_PYTHON=sys.executable, TEST_NETWORK_SITE=str(HERE / "site"))
+        # onebaton's ssh is the guard's script, which needs these variables.
+        os.environ["ONEBATON_PASS_ENV"] = "TEST_NETWORK_*"
         # For the whole run: the thread of a call that has timed out can outlast its test's keys.
         os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
         if ssh := shutil.which("ssh"):

@@ -14,7 +14,7 @@ from onebaton.platform.module import ModulePlatform
 from onebaton.platform.podman.adapter import PodmanPlatform
 from onebaton.platform.podman.hosts.adapter import HostedPodmanPlatform
 from onebaton.platform.podman.images import Podman, PodmanBuild
-from onebaton.platform.terraform import S3Backend
+from onebaton.platform.terraform import ClusterLock, S3Backend
 from onebaton.platform.vm.disk_trial import Qemu
 from onebaton.platform.vm.disks import DIRECTORY, DiskBuild
 from onebaton.ports import Clock, Platform, Reporter
@@ -32,6 +32,8 @@ def make_platform(
     clock: Clock,
     ssh: Callable[[], Ssh],
     connections: ExitStack,
+    *,
+    lock: ClusterLock,
 ) -> Platform:
     """Build the adapter of the configured platform.
 
@@ -45,6 +47,7 @@ def make_platform(
             "settings": settings,
             "deadline_factor": config.deadline_factor,
             "podman": Podman(config.local_directory / "podman"),
+            "lock": lock,
             **_common_arguments(config, reporter, clock),
         }
         if not settings.hosts:
@@ -64,7 +67,7 @@ def make_platform(
             **common,
         )
     if not isinstance(settings, AwsConfig):
-        return make_module_platform(config, settings, reporter, clock)
+        return make_module_platform(config, settings, reporter, clock, lock)
     from onebaton.platform.aws.adapter import AwsPlatform
 
     return AwsPlatform(
@@ -76,12 +79,17 @@ def make_platform(
         backend=_choose_backend(config, settings.kind, settings.region),
         fence=fence,
         ssh=ssh,
+        lock=lock,
         **_common_arguments(config, reporter, clock),
     )
 
 
 def make_module_platform(
-    config: ClusterConfig, settings: ModuleConfig | KvmConfig, reporter: Reporter, clock: Clock
+    config: ClusterConfig,
+    settings: ModuleConfig | KvmConfig,
+    reporter: Reporter,
+    clock: Clock,
+    lock: ClusterLock | None = None,
 ) -> ModulePlatform:
     common: dict[str, Any] = {
         "network": config.network,
@@ -89,6 +97,7 @@ def make_module_platform(
         "backend": _choose_backend(config, settings.kind),
         "podman": Podman(config.local_directory / "podman"),
         "qemu": Qemu.find(),
+        "lock": lock or ClusterLock(),
         **_common_arguments(config, reporter, clock),
     }
     if isinstance(settings, ModuleConfig):

@@ -18,6 +18,7 @@ from typing import Any
 from onebaton import process
 from onebaton.concurrency.parallel import on_all
 from onebaton.config import schema
+from onebaton.environment import EVERYTHING, TERRAFORM_WITH_ANY_PROVIDER
 from onebaton.errors import (
     ConfigError,
     DeadlineError,
@@ -33,12 +34,12 @@ from onebaton.platform.nodes import (
     Inventory,
     Machine,
     TerraformPlatform,
-    node_of,
     variables_of,
 )
+from onebaton.platform.ownership import is_node, node_of
 from onebaton.platform.podman.adapter import boot_container
 from onebaton.platform.podman.images import CHANGE_TIMEOUT_S, IMAGE_REPOSITORY, Podman
-from onebaton.platform.terraform import SavedPlan, find_executable
+from onebaton.platform.terraform import SavedPlan, StoredState
 from onebaton.platform.vm import disks
 from onebaton.platform.vm.disk_trial import Qemu, boot_disk
 from onebaton.platform.vm.seed_disk import FirstBoot, Link
@@ -153,6 +154,7 @@ class ModulePlatform(TerraformPlatform):
     kind = "module"
     # Some providers report a machine as deleted too early.
     shown_s = 30.0
+    needs = TERRAFORM_WITH_ANY_PROVIDER
     #: Nodes get their first-boot data as plain files too.
     _has_seed_archive = False
 
@@ -180,7 +182,7 @@ class ModulePlatform(TerraformPlatform):
         new = NodeSpec(f"{self.cluster}-check", address, NO_IMAGE, digest, "check")
         self._terraform.prepare()
         try:
-            with self._terraform.plan(self._inputs(dict.fromkeys([*existing, new], ""))) as plan:
+            with self._plan(self._inputs(dict.fromkeys([*existing, new], ""))) as plan:
                 require_contract(plan.shown, self._describe(new, ""), new.name)
                 self._require_actions(
                     plan.changes, {new.name: "create"}, [s.name for s in existing]
@@ -293,8 +295,15 @@ class ModulePlatform(TerraformPlatform):
             "network_data": first_boot.network_data,
         }
 
+    def _find_foreign(self, state: StoredState) -> Sequence[str]:
+        """Find the nodes of other zones. Only a plan shows what else the module declares."""
+        nodes = state.outputs.get("nodes")
+        named = nodes if isinstance(nodes, dict) else {}
+        others = {name for name in named if not is_node(name, self.cluster)}
+        return [r.address for r in state.resources if node_of(r.address) in others]
+
     def _inventory(self) -> Inventory:
-        state = self._terraform.read_state()
+        state = self._read_state()
         resources = state.resources
         failed = {node_of(resource.address) for resource in resources if resource.tainted}
         recorded: dict[str, set[object]] = defaultdict(set)
@@ -317,7 +326,7 @@ class ModulePlatform(TerraformPlatform):
                 machines[name] = Machine(found, parts={})
                 if machine.instance not in {node.instance, *recorded[name]}:
                     unknown.add(name)
-        ours = {name for name in recorded if name in nodes or name.startswith(f"{self.cluster}-")}
+        ours = {name for name in recorded if is_node(name, self.cluster)}
         return Inventory(
             parts=("",),
             sees_losses=True,
@@ -345,7 +354,7 @@ class ModulePlatform(TerraformPlatform):
     def _run_command(self, what: str, argv: Sequence[str]) -> str:
         directory, timeout_s = self.settings.module, self.settings.inventory_s
         try:
-            return process.run(argv, cwd=directory, timeout_s=timeout_s).stdout
+            return process.run(argv, needs=EVERYTHING, cwd=directory, timeout_s=timeout_s).stdout
         except process.ProgramError as error:
             raise UnavailableError(
                 f"the platform's {what} command failed",
@@ -364,7 +373,7 @@ class ModulePlatform(TerraformPlatform):
                 with self._terraform.plan(self._inputs(specs), read_only=True) as plan:
                     found = frozenset(map(node_of, plan.vanished()))
             except OnebatonError as error:
-                self.reporter.warn(f"cannot check for lost machines: {error.message}")
+                self.reporter.warn(f"cannot check for lost machines: {error.summary}")
             self._vanished = (now, found)
         return self._vanished[1]
 
@@ -376,8 +385,7 @@ class ModulePlatform(TerraformPlatform):
                 "the zone has machines that Terraform's state does not record",
                 details=[f"{name} exists" for name in inventory.unknown],
                 resolution="Restore Terraform's state from a backup, or add the machines with "
-                f"{find_executable(self.program)} -chdir={self._directory} import. Remove them if "
-                "they are unused.",
+                f"{self._command} import. Remove them if they are unused.",
             )
         # An inventory may be wrong, and reusing a running node's address would be fatal.
         gone = {n for n, node in inventory.lost.items() if node.state is NodeState.VANISHED}

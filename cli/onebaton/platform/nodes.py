@@ -4,10 +4,11 @@ The module's variable ``nodes`` holds exactly the desired nodes, each resource o
 node's name as its ``for_each`` key, and a changed specification replaces the node.
 """
 
+import shlex
 from abc import ABC, abstractmethod
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from contextlib import AbstractContextManager
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import asdict, dataclass, field
 from functools import cached_property
 from ipaddress import IPv4Address
@@ -15,6 +16,7 @@ from pathlib import Path
 from typing import ClassVar
 
 from onebaton.concurrency.waiting import Pending, wait_for
+from onebaton.environment import TERRAFORM, Needs
 from onebaton.errors import (
     ConfigError,
     DeadlineError,
@@ -26,7 +28,16 @@ from onebaton.model.hosts import Placement
 from onebaton.model.image import Image, short_name
 from onebaton.model.node import Node, NodeSpec, NodeState, Preview, RecordedChange, StateIdentity
 from onebaton.node.service.boot import BOOT_QUERY, explain_boot
-from onebaton.platform.terraform import Resource, S3Backend, SavedPlan, Terraform
+from onebaton.platform.ownership import explain_foreign, foreign_in_plan, foreign_in_state, node_of
+from onebaton.platform.terraform import (
+    ClusterLock,
+    Resource,
+    S3Backend,
+    SavedPlan,
+    StoredState,
+    Terraform,
+    find_executable,
+)
 from onebaton.ports import Clock, Reporter, TrialNode
 from onebaton.templates import part
 
@@ -120,11 +131,6 @@ def variables_of(spec: NodeSpec) -> dict[str, object]:
 
 def address_of(resource: str, name: str) -> str:
     return f'{resource}["{name}"]'
-
-
-def node_of(address: str) -> str:
-    """The name of a resource's node; empty for shared resources."""
-    return address.partition('["')[2].partition('"]')[0]
 
 
 @dataclass(frozen=True, slots=True)
@@ -296,6 +302,7 @@ class TerraformPlatform(ABC):
     """Implements :class:`~onebaton.ports.Platform` with a Terraform module.
 
     :cvar shown_s: how long the platform may take to list a new machine.
+    :cvar needs: the variables that Terraform inherits.
     :param state: the cluster's local directory. It holds Terraform's state unless ``backend`` is
         set.
     :param module: by default, the platform's own.
@@ -303,6 +310,7 @@ class TerraformPlatform(ABC):
 
     kind: ClassVar[str]
     shown_s: ClassVar[float] = 0.0
+    needs: ClassVar[Needs] = TERRAFORM
 
     cluster: str
     authorized_key: str
@@ -312,6 +320,7 @@ class TerraformPlatform(ABC):
     backend: S3Backend | None = None
     program: str = "terraform"
     module: Path | None = None
+    lock: ClusterLock = field(default_factory=ClusterLock)
     _guard: Callable[[Sequence[Node]], None] | None = field(default=None, init=False)
     _apply_s: float = field(init=False)
 
@@ -327,8 +336,42 @@ class TerraformPlatform(ABC):
             reporter=self.reporter,
             program=self.program,
             env=self._environment(),
+            needs=self.needs,
             backend=self.backend,
+            lock=self.lock,
         )
+
+    def _read_state(self) -> StoredState:
+        """Read Terraform's state; raises RefusedError if anything in it is foreign."""
+        state = self._terraform.read_state()
+        self._require_nothing_foreign(self._find_foreign(state))
+        return state
+
+    def _find_foreign(self, state: StoredState) -> Sequence[str]:
+        addresses = (resource.address for resource in state.resources)
+        return foreign_in_state(addresses, part("terraform", self.kind), self.cluster)
+
+    @contextmanager
+    def _plan(
+        self,
+        variables: Mapping[str, object],
+        *,
+        replace: Sequence[str] = (),
+        imports: Mapping[str, str] | None = None,
+    ) -> Iterator[SavedPlan]:
+        """Save a plan; raises RefusedError if it would change anything foreign."""
+        with self._terraform.plan(variables, replace=replace, imports=imports) as plan:
+            self._require_nothing_foreign(foreign_in_plan(plan.shown, self.cluster))
+            yield plan
+
+    def _require_nothing_foreign(self, foreign: Sequence[str]) -> None:
+        if foreign:
+            raise explain_foreign(foreign, self._command)
+
+    @property
+    def _command(self) -> str:
+        """The beginning of a command line with which an operator runs Terraform on this state."""
+        return shlex.join([find_executable(self.program), f"-chdir={self._directory}"])
 
     def _environment(self) -> dict[str, str]:
         return {}
@@ -393,7 +436,7 @@ class TerraformPlatform(ABC):
         return Placement()
 
     def recorded(self) -> StateIdentity | None:
-        return self._terraform.read_state().identity
+        return self._read_state().identity
 
     def isolate_new_nodes(self, archive: bytes) -> None:  # noqa: B027 - a VM is isolated over ssh
         """See ``Platform.isolate_new_nodes``."""
@@ -412,6 +455,7 @@ class TerraformPlatform(ABC):
         :raises StepFailedError: if a node could not be created; a second run repairs it.
         """
         self.check()
+        self._terraform.push_unsaved()
         self._wait_for_terminations()
         inventory, todo = self._difference(desired, recreate)
         lines = todo.lines()
@@ -452,7 +496,7 @@ class TerraformPlatform(ABC):
         subnets = self._subnets(desired)
         inventory = self._inventory()
         todo = difference(inventory, desired, subnets, recreate)
-        if not desired and not todo.lines() and self._terraform.read_state().resources:
+        if not desired and not todo.lines() and self._read_state().resources:
             # A run may have ended before its first node. Only a plan shows what a module removes.
             with self._planned(inventory, desired, todo) as plan:
                 unused = (c.address for c in plan.changes if {*c.actions} == {"delete"})
@@ -493,7 +537,7 @@ class TerraformPlatform(ABC):
                 self._terraform.forget(address)
         shared = {at: id_ for at, id_ in self._shared().items() if at not in inventory.recorded}
         adopted = {machine.node.spec: machine.subnet for machine in inventory.machines.values()}
-        with self._terraform.plan(self._inputs(adopted), imports={**imports, **shared}) as plan:
+        with self._plan(self._inputs(adopted), imports={**imports, **shared}) as plan:
             require_import_only(plan.changes, inventory.parts)
             self._terraform.apply(plan, timeout_s=self._apply_s)
 
@@ -504,7 +548,7 @@ class TerraformPlatform(ABC):
         self._terraform.prepare()
         missing = inventory.missing if desired else ()
         inputs = self._inputs({spec: subnets.get(spec.address, "") for spec in desired})
-        return self._terraform.plan(inputs, replace=[*self._replaced(inventory, todo), *missing])
+        return self._plan(inputs, replace=[*self._replaced(inventory, todo), *missing])
 
     def _inputs(self, nodes: Mapping[NodeSpec, str]) -> dict[str, object]:
         """The module's variables for exactly these nodes; ``nodes`` maps each to its subnet."""

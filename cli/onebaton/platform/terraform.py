@@ -14,6 +14,7 @@ import shutil
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from datetime import UTC, datetime
 from functools import cached_property
 from pathlib import Path
 from typing import Any
@@ -23,8 +24,25 @@ import python_terraform
 from onebaton import process
 from onebaton.config.schema import S3Config
 from onebaton.config.types import bucket_and_prefix
-from onebaton.errors import LockedError, StepFailedError, UnavailableError
+from onebaton.environment import TERRAFORM, Needs
+from onebaton.errors import (
+    DeadlineError,
+    LockedError,
+    OnebatonError,
+    RefusedError,
+    StepFailedError,
+    UnavailableError,
+)
 from onebaton.model.node import RecordedChange, StateIdentity
+from onebaton.platform.terraform_directory import UNSAVED, copy_module
+from onebaton.platform.terraform_output import (
+    HeldLock,
+    describe,
+    explain_failure,
+    parse_event,
+    read_reason,
+    reported_error,
+)
 from onebaton.ports import Reporter
 
 #: ``terraform_data`` came with 1.4, ``import`` blocks with 1.5 (its upgrade guides).
@@ -35,7 +53,6 @@ QUERY_TIMEOUT_S = 60.0
 PLAN_TIMEOUT_S = 300.0
 #: How long a command waits for the state's lock. Plans hold it too, but only for a moment.
 LOCK_TIMEOUT = "3s"
-LOCK_SUMMARY = "Error acquiring the state lock"
 #: Format of the state that all Terraform 1.x write.
 STORED_VERSION = 4
 #: S3-compatible stores other than AWS accept any region.
@@ -45,8 +62,8 @@ HOW_TO_INSTALL = (
     "Debian itself does not carry it) and put it on PATH"
 )
 
-#: Configures the backend in the working directory.
-BACKEND = "backend.tf.json"
+#: The ids of the resources that the state had before the latest apply, in the working directory.
+BEFORE_APPLY = ".onebaton-before-apply"
 #: Provider versions, which a module may pin.
 LOCK_FILE = ".terraform.lock.hcl"
 
@@ -146,6 +163,14 @@ class SavedPlan:
         return frozenset(c["address"] for c in drift if c["change"]["actions"] == ["delete"])
 
 
+@dataclass(slots=True)
+class ClusterLock:
+    """Whether this run holds the cluster's lock, and whether it may break the locks of others."""
+
+    is_held: bool = False
+    may_break: bool = False
+
+
 @dataclass(kw_only=True, eq=False)
 class Terraform:
     """Runs Terraform with one module.
@@ -153,7 +178,7 @@ class Terraform:
     :param module: the module's directory, which is copied and never written to.
     :param directory: the working directory: the copy, and Terraform's state if there is no backend.
     :param program: Terraform itself, or another program with its command line, such as OpenTofu.
-    :param env: added to this process's environment for Terraform and its provisioners.
+    :param env: for Terraform and its provisioners, added to what they inherit by ``needs``.
     """
 
     module: Path
@@ -161,22 +186,24 @@ class Terraform:
     reporter: Reporter
     program: str = "terraform"
     env: Mapping[str, str] = field(default_factory=dict)
+    needs: Needs = TERRAFORM
     backend: S3Backend | None = None
+    lock: ClusterLock = field(default_factory=ClusterLock)
 
     def __post_init__(self) -> None:
         self._prepared = False
         self._is_checked = False
         #: What ``state pull`` printed, by the content of the local state file at that time.
         self._pulled: dict[bytes, str] = {}
-        # Empty variables override those that the user may have set for other projects.
+        self._started = datetime.now(UTC)
+        self._has_warned = False
+        self._has_tried_push = False
         # CHECKPOINT_DISABLE keeps Terraform from looking for new versions.
         self._env = {
             **self.env,
             "TF_IN_AUTOMATION": "1",
             "TF_INPUT": "0",
-            "TF_WORKSPACE": "",
-            "TF_DATA_DIR": "",
-            "TF_CLI_ARGS": "",
+            "TF_WORKSPACE": "default",
             "CHECKPOINT_DISABLE": "1",
         }
 
@@ -189,56 +216,48 @@ class Terraform:
         if self._is_checked:
             return
         argv = [self._executable, "version", "-json"]
-        shown = process.run(argv, timeout_s=QUERY_TIMEOUT_S, env=self._env)
+        shown = process.run(argv, timeout_s=QUERY_TIMEOUT_S, env=self._env, needs=self.needs)
         require_version(shown.stdout, locks=self.backend is not None)
         self._is_checked = True
 
     def prepare(self) -> None:
         """Copy the module to the working directory, and run ``terraform init`` there once."""
         is_initialised = self._prepared and self.directory.is_dir()
-        self._copy_module()
+        backend = None if self.backend is None else self.backend.settings()
+        copy_module(self.module, self.directory, backend)
         if is_initialised:
             return
         if (self.module / LOCK_FILE).is_file():
             shutil.copy(self.module / LOCK_FILE, self.directory)
-        try:
-            # ``reconfigure``: use the configured backend, even if another one was used before.
-            self._run("init", timeout_s=PLAN_TIMEOUT_S, input=False, reconfigure=_FLAG)
-        except process.ProgramError as error:
-            raise UnavailableError(
-                "Terraform could not initialise its module",
-                details=error.details,
-                resolution="If a provider is missing, give Terraform access to its registry or "
-                "to a mirror of it (TF_CLI_CONFIG_FILE). If its state cannot be reached, correct "
-                "`state` and `s3` in cluster.yaml, or renew the credentials.",
-            ) from error
+        # ``reconfigure``: use the configured backend, even if another one was used before.
+        self._run("init", timeout_s=PLAN_TIMEOUT_S, input=False, reconfigure=_FLAG)
         self._prepared = True
 
-    def _copy_module(self) -> None:
-        self.directory.mkdir(parents=True, exist_ok=True)
-        delivered = _files_below(self.module)
-        # Another run may be using the copy, so unchanged files are left alone.
-        kept = {Path(BACKEND)} if self.backend is not None else set()
-        for name in _files_below(self.directory) - delivered - kept:
-            (self.directory / name).unlink(missing_ok=True)
-        for name in delivered:
-            source, target = self.module / name, self.directory / name
-            if not target.is_file() or target.read_bytes() != source.read_bytes():
-                target.parent.mkdir(parents=True, exist_ok=True)
-                shutil.copy(source, target)
-        if self.backend is not None:
-            settings = json.dumps(self.backend.settings())
-            (self.directory / BACKEND).write_text(settings, "utf-8")
-
     def read_state(self) -> StoredState:
-        """Read the state itself: ``terraform show`` would start the provider, which is slow."""
+        """Read the state itself: ``terraform show`` would start the provider, which is slow.
+
+        A run that holds the cluster's lock first pushes an unsaved state; any other run names it.
+        """
+        if self.lock.is_held and not self._has_tried_push:
+            self.push_unsaved()
+        if self._unsaved.exists() and not self._has_warned:
+            self._has_warned = True
+            self.reporter.warn(
+                f"Terraform's latest state is only in {self._unsaved}, so the list of nodes may "
+                "be out of date. Keep that file: the next command that changes the zone from this "
+                "machine pushes it."
+            )
         return StoredState(self._stored())
 
+    @property
+    def _has_backend(self) -> bool:
+        # Terraform caches its backend here: the module's own, or one that cluster.yaml had.
+        cached = self.directory / ".terraform" / "terraform.tfstate"
+        return self.backend is not None or cached.exists()
+
     def _stored(self) -> str:
-        # Terraform caches its backend here, and would keep reading the old one after a change in
-        # cluster.yaml, so it is initialised again.
-        backend_file = self.directory / ".terraform" / "terraform.tfstate"
-        if self.backend is not None or backend_file.exists():
+        if self._has_backend:
+            # Without another init, Terraform would keep reading a backend that has been replaced.
             self.prepare()
             return self._run("state pull")
         try:
@@ -249,6 +268,59 @@ class Terraform:
         pulled = self._pulled.get(content) or self._run("state pull")
         self._pulled = {content: pulled}
         return pulled
+
+    @property
+    def _unsaved(self) -> Path:
+        return self.directory / UNSAVED
+
+    def push_unsaved(self) -> None:
+        """Store the state that a failed apply could only write to a file, if there is one.
+
+        The file is kept under another name. Errors name it.
+        """
+        if not self._unsaved.exists():
+            return
+        self._has_tried_push = True
+        try:
+            self.prepare()
+            self._require_nothing_newer()
+            # Terraform itself refuses another lineage, and a serial number that is not higher.
+            self._run("state push", UNSAVED, lock_timeout=LOCK_TIMEOUT)
+        except OnebatonError as error:
+            if isinstance(error, StepFailedError | RefusedError):
+                error.resolution = (
+                    f"{error.resolution} If another run has changed the stored state since, check "
+                    f"that it records every machine of {self._unsaved}, and rename that file."
+                )
+            error.details = (*error.details, self._describe_unsaved())
+            raise
+        self._has_tried_push = False
+        kept = self._unsaved.rename(f"{self._unsaved}.pushed-{datetime.now(UTC):%Y%m%dT%H%M%S}")
+        self.reporter.note(f"pushed the state that Terraform could not save; a copy is {kept}")
+
+    def _require_nothing_newer(self) -> None:
+        """Refuse to push over resources that another run has created since the failed apply.
+
+        Serial numbers do not show that: each failed attempt to save a state increases its number.
+        """
+        known: set[str] = set()
+        with contextlib.suppress(FileNotFoundError):
+            known.update((self.directory / BEFORE_APPLY).read_text("utf-8").splitlines())
+        with contextlib.suppress(UnavailableError, ValueError):  # encrypted, or cut short
+            known.update(_id_of(r.values) for r in parse_state(self._unsaved.read_text("utf-8")))
+        newer = [r.address for r in parse_state(self._stored()) if _id_of(r.values) not in known]
+        if newer:
+            raise RefusedError(
+                "the stored state of Terraform has resources that its unsaved state lacks",
+                details=newer,
+                resolution="Nothing was changed.",
+            )
+
+    def _describe_unsaved(self) -> str:
+        return (
+            f"Terraform's latest state is only in {self._unsaved}. Keep that file: the next "
+            "command that changes the zone from this machine pushes it."
+        )
 
     def forget(self, address: str) -> None:
         """Remove a resource from Terraform's state only."""
@@ -297,37 +369,55 @@ class Terraform:
 
     def apply(self, plan: SavedPlan, *, timeout_s: float) -> None:
         """Apply a saved plan. After a StepFailedError, the state records what was done."""
-        if plan.changes:
+        if not plan.changes:
+            return
+        before = (item["change"].get("before") for item in plan.shown["resource_changes"])
+        ids = "\n".join(_id_of(values) for values in before if values)
+        (self.directory / BEFORE_APPLY).write_text(ids, "utf-8")
+        try:
             self._follow("apply", str(plan.file), timeout_s=timeout_s)
+        except OnebatonError as error:
+            try:
+                # Now, if the store answers again: a pipeline's job may lose its directory.
+                self.push_unsaved()
+            except OnebatonError:
+                error.details = (*error.details, self._describe_unsaved())
+            raise
+
+    def _follow(self, command: str, *args: str, timeout_s: float, **options: object) -> None:
+        """Run a command that reports its progress and its errors as JSON."""
+        more = {"json": _FLAG, "input": False, "lock_timeout": LOCK_TIMEOUT, **options}
+        self._run(command, *args, timeout_s=timeout_s, has_events=True, **more)
 
     def _run(
         self,
         command: str,
         *args: str,
         timeout_s: float = QUERY_TIMEOUT_S,
-        on_line: process.LineHandler | None = None,
+        has_events: bool = False,
         **options: object,
     ) -> str:
+        """Run a command, and return its output. If a lock may be broken, it runs a second time."""
         # Without a path the library reads a state in the current directory; this one cannot exist.
         no_state = f"{os.devnull}/none"
         builder = python_terraform.Terraform(terraform_bin_path=self._executable, state=no_state)
-        words = builder.generate_cmd_string(command, *args, no_color=_FLAG, **options)
+        argv = [*map(str, builder.generate_cmd_string(command, *args, no_color=_FLAG, **options))]
         try:
-            return process.run(
-                [str(word) for word in words],
-                timeout_s=timeout_s,
-                env=self._env,
-                cwd=self.directory,
-                what=f"terraform {command}",
-                on_line=on_line,
-            ).stdout
-        except process.ProgramError as error:
-            text = error.completed.stderr
-            if LOCK_SUMMARY in text:
-                raise self._locked(text) from error
-            raise
+            return self._execute(command, argv, timeout_s, has_events=has_events)
+        except LockedError as error:
+            held = HeldLock.find(error.details)
+            may_break = self.lock.is_held and self.lock.may_break and self._has_backend
+            # A lock that is younger than this run is not that of the run which it replaces.
+            if held is None or not may_break or held.created > self._started:
+                raise
+        unlock = [self._executable, "force-unlock", "-no-color", "-force", held.id]
+        self._execute("force-unlock", unlock, QUERY_TIMEOUT_S, has_events=False)
+        self.reporter.warn(f"removed Terraform's lock {held.id} of {held.created:%F %T} UTC")
+        return self._execute(command, argv, timeout_s, has_events=has_events)
 
-    def _follow(self, command: str, *args: str, timeout_s: float, **options: object) -> None:
+    def _execute(
+        self, command: str, argv: Sequence[str], timeout_s: float, *, has_events: bool
+    ) -> str:
         errors: list[tuple[str, str]] = []
 
         def on_event(line: str) -> None:
@@ -337,26 +427,29 @@ class Terraform:
             if (text := describe(event)) is not None:
                 self.reporter.progress(f"terraform: {text}")
 
-        more = {"json": _FLAG, "input": False, "lock_timeout": LOCK_TIMEOUT, **options}
         try:
-            self._run(command, *args, timeout_s=timeout_s, on_line=on_event, **more)
-        except process.ProgramError as error:
-            for summary, detail in errors:
-                if LOCK_SUMMARY in summary:
-                    raise self._locked(detail) from error
-            if not errors:
-                raise
-            raise failure(command, errors) from error
+            done = process.run(
+                argv,
+                timeout_s=timeout_s,
+                env=self._env,
+                needs=self.needs,
+                cwd=self.directory,
+                check=False,
+                what=f"terraform {command}",
+                on_line=on_event if has_events else None,
+            )
+        except DeadlineError as error:
+            error.details = (*read_reason(errors, ""), *error.details)
+            raise
+        if done.status != 0:
+            # Never its standard output, which may be the state or the plan, with their secrets.
+            reason = read_reason(errors, done.stderr)
+            raise explain_failure(command, done.status, reason, is_remote=self._has_backend)
+        return done.stdout
 
-    def _locked(self, text: str) -> LockedError:
-        # A local state's lock ends with its process, and never needs removal.
-        return locked(text, None if self.backend is None else self.directory, self.program)
 
-
-def _files_below(directory: Path) -> set[Path]:
-    """List a module's files, without hidden ones and Terraform's state."""
-    paths = (path.relative_to(directory) for path in directory.rglob("*") if path.is_file())
-    return {path for path in paths if not path.parts[0].startswith((".", "terraform.tfstate"))}
+def _id_of(values: Mapping[str, Any]) -> str:
+    return json.dumps(values.get("id"))
 
 
 def recorded_changes(text: str) -> tuple[RecordedChange, ...]:
@@ -435,45 +528,6 @@ def require_version(text: str, *, locks: bool = False) -> None:
         )
 
 
-def parse_event(line: str) -> Mapping[str, Any]:
-    """Parse a line of ``-json`` output; returns nothing for other lines."""
-    try:
-        event = json.loads(line)
-    except ValueError:
-        return {}
-    return event if isinstance(event, dict) else {}
-
-
-def reported_error(event: Mapping[str, Any]) -> tuple[str, str] | None:
-    found = event.get("diagnostic")
-    if not isinstance(found, dict) or found.get("severity") != "error":
-        return None
-    place, summary = found.get("address"), str(found.get("summary", ""))
-    return f"{place}: {summary}" if place else summary, str(found.get("detail", ""))
-
-
-def describe(event: Mapping[str, Any]) -> str | None:
-    """Describe an event for progress output; ``None`` if it is irrelevant."""
-    hook = event.get("hook")
-    if not isinstance(hook, Mapping):
-        return None
-    resource = hook.get("resource") or {}
-    label = " ".join(
-        str(resource[part]) for part in ("resource_name", "resource_key") if resource.get(part)
-    )
-    match event.get("type"):
-        case "apply_start":
-            return f"{label}: {hook.get('action', 'change')}"
-        case "apply_progress":
-            return f"{label}: {hook.get('action', 'change')}, {hook.get('elapsed_seconds', 0)} s"
-        case "provision_progress":
-            output = str(hook.get("output", "")).strip()
-            # Terraform also prints the command of every provisioner; that is not shown.
-            return f"{label}: {output}" if output and not output.startswith("Executing: ") else None
-        case _:
-            return None
-
-
 def parse_state(text: str) -> tuple[Resource, ...]:
     stored = json.loads(text or "{}")
     if stored and stored.get("version") != STORED_VERSION:
@@ -497,35 +551,3 @@ def parse_state(text: str) -> tuple[Resource, ...]:
                 )
             )
     return tuple(sorted(found, key=lambda resource: resource.address))
-
-
-def failure(command: str, errors: Sequence[tuple[str, str]]) -> StepFailedError:
-    """Combine the errors that Terraform reported into one."""
-    details = [
-        line.strip()
-        for summary, detail in errors
-        for line in (f"{summary}: {detail}" if detail else summary).splitlines()
-        if line.strip()
-    ]
-    return StepFailedError(
-        f"terraform {command} failed",
-        details=details,
-        resolution="Fix the cause, then run the same command again to resume.",
-    )
-
-
-def locked(text: str, directory: Path | None, program: str) -> LockedError:
-    """The error for a locked state. Pass ``directory`` if the lock can outlive its run."""
-    fields = ("ID:", "Operation:", "Who:", "Created:")
-    lines = [line.strip(" \t│") for line in text.splitlines()]
-    resolution = "Wait until that run has ended, then run the same command again."
-    if directory is not None:
-        resolution += (
-            " If it has died and no other run works on this cluster, remove its lock with "
-            f"{find_executable(program)} -chdir={directory} force-unlock and the lock's ID."
-        )
-    return LockedError(
-        "Terraform's state is locked by another run",
-        details=[line for line in lines if line.startswith(fields)],
-        resolution=resolution,
-    )

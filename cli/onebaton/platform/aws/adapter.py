@@ -491,7 +491,7 @@ class AwsPlatform(TerraformPlatform):
         }
 
     def _inventory(self) -> Inventory:
-        return self._read_inventory(self._terraform.read_state().resources)
+        return self._read_inventory(self._read_state().resources)
 
     def _read_inventory(self, records: Sequence[Resource] = ()) -> Inventory:
         filters = self._node_filters

@@ -16,6 +16,7 @@ from onebaton import process
 from onebaton.concurrency.parallel import call_each
 from onebaton.config import schema
 from onebaton.config.kvm import KvmConfig, KvmShare, host_name
+from onebaton.environment import TERRAFORM
 from onebaton.errors import OnebatonError, UnavailableError
 from onebaton.model.finding import Finding
 from onebaton.model.hosts import Placement, Requirement
@@ -23,7 +24,7 @@ from onebaton.model.node import Node, NodeSpec, NodeState
 from onebaton.platform.kvm.libvirt import LABELS, HostFacts, Libvirt
 from onebaton.platform.kvm.preflight import Preflight
 from onebaton.platform.module import ModulePlatform, Seen
-from onebaton.platform.nodes import HOST_KEY, Difference, Inventory
+from onebaton.platform.nodes import HOST_KEY, Difference, Inventory, TerraformPlatform
 from onebaton.platform.placement import (
     check_vip_interfaces,
     choose_hosts,
@@ -31,6 +32,7 @@ from onebaton.platform.placement import (
     further_address,
     require_placeable,
 )
+from onebaton.platform.terraform import StoredState
 from onebaton.platform.vm import seed_disk
 from onebaton.platform.vm.seed_disk import FirstBoot, Link
 from onebaton.templates import part, render_template
@@ -68,6 +70,7 @@ class KvmPlatform(ModulePlatform):
     """
 
     kind = "kvm"
+    needs = TERRAFORM
     _has_seed_archive = True
 
     kvm: KvmConfig
@@ -92,6 +95,10 @@ class KvmPlatform(ModulePlatform):
     def _environment(self) -> dict[str, str]:
         return {"KVM_HOSTS": " ".join(self.kvm.hosts)}
 
+    def _find_foreign(self, state: StoredState) -> Sequence[str]:
+        """The module is onebaton's own, so its resources are known without a plan."""
+        return TerraformPlatform._find_foreign(self, state)
+
     def check(self) -> None:
         """Check the tools. A host that is down matters only to a change that needs it."""
         super().check()
@@ -100,7 +107,7 @@ class KvmPlatform(ModulePlatform):
 
     def host_key(self, machine: str) -> str:
         """Read the key through the machine's guest agent, not over the network."""
-        outputs = self._terraform.read_state().outputs.get("nodes") or {}
+        outputs = self._read_state().outputs.get("nodes") or {}
         name = next((name for name in outputs if outputs[name]["instance"] == machine), None)
         if name is None:
             raise UnavailableError(
@@ -214,7 +221,7 @@ class KvmPlatform(ModulePlatform):
 
     def _recorded_hosts(self) -> dict[str, str]:
         """The URI of each node's host, by the node's name."""
-        outputs = self._terraform.read_state().outputs.get("nodes") or {}
+        outputs = self._read_state().outputs.get("nodes") or {}
         return {name: node["host"] for name, node in outputs.items()}
 
     def _find_machines(self, nodes: Mapping[str, Node]) -> Mapping[str, Seen]:

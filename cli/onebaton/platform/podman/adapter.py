@@ -277,7 +277,7 @@ class PodmanPlatform(TerraformPlatform):
 
     def _resources(self) -> tuple[Resource, ...]:
         """Terraform's state. Nodes that these settings cannot reach must not count as lost."""
-        resources = self._terraform.read_state().resources
+        resources = self._read_state().resources
         for container in list_recorded(resources, self.cluster):
             if bool(container.host) != bool(self.settings.hosts):
                 raise RefusedError(

@@ -10,9 +10,9 @@ from onebaton.platform.nodes import (
     Inventory,
     Machine,
     address_of,
-    node_of,
     spec_from,
 )
+from onebaton.platform.ownership import node_of
 from onebaton.platform.terraform import Resource
 
 LABEL = "onebaton."

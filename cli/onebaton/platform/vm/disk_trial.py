@@ -19,6 +19,7 @@ from typing import Any, Self
 
 from onebaton import process, shell
 from onebaton.concurrency.waiting import Pending, wait_for
+from onebaton.environment import BASIC
 from onebaton.errors import StepFailedError, UnavailableError
 from onebaton.platform.vm import seed_disk
 from onebaton.platform.vm.seed_disk import FirstBoot, Link
@@ -141,11 +142,12 @@ def boot_disk(
         process.run(
             ["sh", str(part("terraform", "kvm", "scripts", "make-seed.sh")), f"{name}/seed"],
             env={"INSTANCE": NAME, "ARCHIVE": data.archive, **variables},
+            needs=BASIC,
             timeout_s=60,
             what="writing the trial's first-boot data",
         )
         overlay = ["-f", "qcow2", "-F", "qcow2", "-b", str(disk.absolute()), f"{name}/disk"]
-        process.run(["qemu-img", "create", *overlay, f"{DISK_GIB}G"], timeout_s=60)
+        process.run(["qemu-img", "create", *overlay, f"{DISK_GIB}G"], needs=BASIC, timeout_s=60)
         serial = seed_disk.SERIAL if by_archive else "cloud-init"
         argv = [
             *("timeout", str(LIFETIME_S), qemu.program, "-nodefaults", "-display", "none"),
@@ -166,6 +168,6 @@ def boot_disk(
             *("-device", "virtserialport,chardev=agent,name=org.qemu.guest_agent.0"),
             *("-serial", f"file:{name}/console"),
         ]
-        with process.pipe(argv, stdin=False) as machine:
+        with process.pipe(argv, stdin=False, needs=BASIC) as machine:
             factor = 1 if qemu.has_kvm else EMULATED_FACTOR
             yield DiskTrial(directory, machine, factor, clock, reporter)

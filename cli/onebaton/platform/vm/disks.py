@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from onebaton import process
+from onebaton.environment import BASIC
 from onebaton.errors import UnavailableError
 from onebaton.platform.podman.images import PodmanBuild
 from onebaton.shell import script
@@ -58,6 +59,7 @@ class DiskBuild(PodmanBuild):
             text = script("platform/vm/make_disk.sh", tree=mounted.stdout.strip(), disk=str(disk))
             process.run(
                 ["bash", "-euo", "pipefail", "-c", text],
+                needs=BASIC,
                 timeout_s=DISK_TIMEOUT_S,
                 what="building a disk from the image",
             )
