@@ -6,7 +6,7 @@ import os
 import re
 import subprocess
 import tarfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
@@ -22,7 +22,8 @@ from onebaton.platform.podman.adapter import PodmanPlatform
 from onebaton.platform.podman.images import Podman
 
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIHRlc3RzIG9ubHk= tests"
-PROGRAMS = ("/bin/sh", "/bin/sleep", "/bin/cat")
+#: create-node.sh tries the container runtime with the last three.
+PROGRAMS = ("/bin/sh", "/bin/sleep", "/bin/cat", "/bin/mkdir", "/bin/rmdir", "/bin/tar")
 SCRIPTS = {
     "etc/ssh/ssh_host_ed25519_key.pub": "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIHRlc3Q= root@tiny\n",
     "sbin/init": "#!/bin/sh\nexec sleep infinity\n",
@@ -32,12 +33,12 @@ SCRIPTS = {
 QUICK_S = 60.0
 
 
-def tiny_root() -> bytes:
+def tiny_root(programs: Sequence[str] = PROGRAMS) -> bytes:
     """A root file system, as a tar: a shell, and an init that sleeps."""
     out = io.BytesIO()
     with tarfile.open(fileobj=out, mode="w", dereference=True) as tar:
         libraries: set[str] = set()
-        for program in PROGRAMS:
+        for program in programs:
             linked = subprocess.run(["ldd", program], capture_output=True, text=True, check=True)
             libraries |= set(re.findall(r"(/\S+) \(0x", linked.stdout))
             tar.add(program, arcname=program.lstrip("/"))

@@ -7,11 +7,12 @@ import shutil
 import struct
 import subprocess
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 from tests.contract import terraform_provider
-from tests.integration.podman_lab import KEY, PodmanLab, podman_lab
+from tests.integration.podman_lab import KEY, PodmanLab, podman_lab, tiny_root
 
 from onebaton.errors import LockedError, RefusedError, StepFailedError
 from onebaton.model.node import NodeSpec, NodeState
@@ -110,6 +111,19 @@ def test_a_node_that_cannot_start_is_named_and_the_next_run_repairs_it(lab: Podm
     lab.platform.apply([good, bad])
     assert states(lab) == {good.name: NodeState.RUNNING, bad.name: NodeState.RUNNING}
     assert instances(lab)[good.name] == before
+
+
+def test_an_image_that_lacks_a_program_is_not_blamed_on_the_runtime(lab: PodmanLab):
+    name = f"{lab.image_name}-bare"
+    lab.podman.run(["import", "-", name], stdin=tiny_root(["/bin/sh"]))
+    try:
+        digest = lab.ask("image", "inspect", "--format", "{{.Digest}}", name)
+        with pytest.raises(StepFailedError) as caught:
+            lab.platform.apply([replace(lab.spec(1), image=name, image_digest=digest)])
+    finally:
+        lab.ask("image", "rm", name)
+    assert "mkdir: not found" in caught.value.summary
+    assert "runc" not in caught.value.summary
 
 
 def test_a_failed_node_that_is_no_longer_wanted_leaves_nothing(lab: PodmanLab, tmp_path):

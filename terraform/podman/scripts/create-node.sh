@@ -47,8 +47,14 @@ runtime=
 if ! said=$(try_runtime 2>&1); then
     runtime=--runtime=runc
     if ! try_runtime $runtime >/dev/null 2>&1; then
+        remedy=
+        case $said in
+            *"tar: "*"Operation not permitted"*)
+                command -v runc >/dev/null || remedy=": install the package runc"
+                ;;
+        esac
         echo "$said" >&2
-        echo "the image does not work in podman's container runtime: install the package runc" >&2
+        echo "the image does not work in podman's container runtime$remedy" >&2
         exit 1
     fi
 fi
