@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Protocol
 
 from onebaton import process
-from onebaton.errors import StepFailedError, UnavailableError
+from onebaton.errors import DeadlineError, StepFailedError, UnavailableError
 from onebaton.image.recipe import Recipe
 from onebaton.ports import Reporter
 
@@ -42,6 +42,7 @@ _VERSION = re.compile(r"^Packer v(\d+\.\d+\.\d+)", re.MULTILINE)
 _DECORATION = re.compile(r"^(==> |--> )?\s*([a-z-]+\.node( \([a-z-]+\))?: )?")
 _APT_TOTAL = re.compile(r"(\d+) upgraded, (\d+) newly installed")
 _APT_STEPS = {"Get:": "downloaded", "Unpacking ": "unpacked", "Setting up ": "installed"}
+_ERROR = re.compile(r"Error|Failed|panic:")
 _SCRIPT = "Provisioning with shell script: "
 #: What Packer prints while it cleans up after a failure; the cause is in the lines before.
 _CLEANUP = re.compile(
@@ -113,6 +114,10 @@ class BuildLog:
         meaningful = [line for line in self.lines if not _CLEANUP.match(line)]
         starts = [number for number, line in enumerate(meaningful) if line.startswith(_SCRIPT)]
         script = meaningful[starts[-1] :] if starts else meaningful
+        crash = next((n for n, line in enumerate(script) if line.startswith("panic:")), None)
+        if crash is not None:
+            # The reason comes first, and a stack trace follows.
+            return tuple(script[crash:][:SHOWN_LINES])
         shown = script[-SHOWN_LINES:]
         # The first line names the script, so it is shown even if the output is cut.
         return tuple(shown if shown == script else [script[0], *shown[1:]])
@@ -141,10 +146,18 @@ class Packer:
             what="packer version",
         )
         found = _VERSION.search(completed.stdout)
-        if completed.status != 0 or found is None:
+        output = (completed.stdout + completed.stderr).strip().splitlines()
+        if completed.status != 0:
+            raise UnavailableError(
+                f"`{self.program} version` failed with status {completed.status}",
+                details=output[:SHOWN_LINES],
+                resolution="Fix the reported error. If this program is not HashiCorp's Packer, "
+                "install the Debian package packer, or put it first in PATH.",
+            )
+        if found is None:
             raise UnavailableError(
                 f"{self.program} is not HashiCorp's Packer",
-                details=(completed.stdout + completed.stderr).strip().splitlines()[:3],
+                details=output[:3],
                 resolution="Install the Debian package packer, or put it first in PATH.",
             )
         return found[1]
@@ -177,6 +190,10 @@ class Template:
             completed = self._run(["build", "-machine-readable"], timeout_s, log.feed)
             for line in completed.stderr.splitlines():
                 log.feed(line)
+        except DeadlineError as error:
+            full_log = f"full log: {self.directory / LOG}"
+            error.details = (*log.last_meaningful, full_log, *error.details)
+            raise
         finally:
             (self.directory / LOG).write_text("".join(f"{line}\n" for line in log.lines), "utf-8")
         artifact = None if completed.status else _artifact(manifest)
@@ -203,11 +220,12 @@ class Template:
     def _require_success(self, command: str, timeout_s: float) -> None:
         completed = self._run([command], timeout_s)
         if completed.status != 0:
-            text = (completed.stdout + completed.stderr).strip().splitlines()
+            text = [line for line in (completed.stdout + completed.stderr).splitlines() if line]
+            first = next((n for n, line in enumerate(text) if _ERROR.match(line)), -SHOWN_LINES)
             raise StepFailedError(
                 f"packer {command} failed with status {completed.status}",
-                details=[*text[-SHOWN_LINES:], self._rerun_command(command)],
-                resolution="Correct the template, or install a Packer that understands it.",
+                details=[*text[first:][:SHOWN_LINES], self._rerun_command(command)],
+                resolution="Fix the reported error, then run the same command again.",
             )
 
     def _run(

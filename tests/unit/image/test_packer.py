@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 from tests.fakes.reporter import ListReporter
 
-from onebaton.errors import StepFailedError
+from onebaton.errors import DeadlineError, StepFailedError
 from onebaton.image.packer import LOG, BuildLog, Packer, Template, text_of
 
 FAILED = r"""
@@ -109,3 +109,33 @@ def test_the_log_has_standard_error(tmp_path: Path, monkeypatch: pytest.MonkeyPa
     with pytest.raises(StepFailedError):
         Template(Packer({}), tmp_path, {}).build(ListReporter(), timeout_s=60)
     assert (tmp_path / LOG).read_text() == "panic: out of memory\n"
+
+
+def failing_packer(folder: Path, monkeypatch: pytest.MonkeyPatch, script: str) -> Template:
+    program = folder / "packer"
+    program.write_text(f'#!/bin/sh\n[ "$1" != version ] || exec echo Packer v1.10.0\n{script}\n')
+    program.chmod(0o755)
+    monkeypatch.setenv("PATH", f"{folder}:/usr/bin:/bin")
+    return Template(Packer({}), folder, {})
+
+
+def test_a_failed_download_keeps_its_reason_and_does_not_blame_the_template(tmp_path, monkeypatch):
+    template = failing_packer(tmp_path, monkeypatch, "echo Failed: rate limit; seq 50; exit 1")
+    with pytest.raises(StepFailedError) as caught:
+        template.validate()
+    assert caught.value.details[0] == "Failed: rate limit"
+    assert "template" not in caught.value.resolution
+
+
+def test_a_crash_is_not_pushed_out_by_its_stack_trace(tmp_path, monkeypatch):
+    template = failing_packer(tmp_path, monkeypatch, "seq 50; echo panic: nil map; seq 50; exit 2")
+    with pytest.raises(StepFailedError) as caught:
+        template.build(ListReporter(), timeout_s=60)
+    assert caught.value.details[0] == "panic: nil map"
+
+
+def test_a_timeout_shows_what_packer_was_doing(tmp_path, monkeypatch):
+    template = failing_packer(tmp_path, monkeypatch, "echo Waiting for SSH; exec sleep 60")
+    with pytest.raises(DeadlineError) as caught:
+        template.build(ListReporter(), timeout_s=2)
+    assert "Waiting for SSH" in caught.value.details
