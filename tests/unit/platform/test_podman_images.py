@@ -162,6 +162,7 @@ def test_what_the_base_needs_is_named_before_the_bake(build, tmp_path, missing):
 )
 def test_a_keyring_that_is_too_old_gets_a_remedy(build, monkeypatch, problem, is_keyring):
     monkeypatch.setenv("PROBLEM", problem)
+    monkeypatch.setenv("ONEBATON_PASS_ENV", "PROBLEM")
     with pytest.raises(StepFailedError) as raised:
         build.prepare()
     assert problem in raised.value.details

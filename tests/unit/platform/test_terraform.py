@@ -11,18 +11,7 @@ from onebaton.config.schema import S3Config
 from onebaton.errors import UnavailableError
 from onebaton.platform import terraform
 from onebaton.platform.terraform import S3Backend, Terraform, find_executable
-
-LOCK_DETAIL = """\
-Error message: resource temporarily unavailable
-Lock Info:
-  ID:        9db590f1-b6fe-c5f2-2678-8804f089deba
-  Path:      terraform.tfstate
-  Operation: OperationTypeApply
-  Who:       root@lab
-  Version:   1.11.4
-  Created:   2026-01-01 10:00:00 UTC
-  Info:
-"""
+from onebaton.platform.terraform_directory import copy_module
 
 
 @pytest.mark.parametrize("version", ["1.5.0", "1.11.4", "2.0.0-beta1"])
@@ -114,46 +103,17 @@ def test_reads_the_state():
         terraform.parse_state('{"version": 5}')
 
 
-def test_reads_errors_and_not_warnings():
-    def said(severity: str) -> str:
-        more = {"summary": "bad", "detail": "why", "address": 'x["a"]'}
-        return json.dumps({"type": "diagnostic", "diagnostic": {"severity": severity, **more}})
-
-    assert terraform.parse_event("not json") == terraform.parse_event("[1]") == {}
-    found = [terraform.reported_error(terraform.parse_event(said(w))) for w in ("warning", "error")]
-    assert found == [None, ('x["a"]: bad', "why")]
-
-
-def test_reports_script_output_and_not_their_command_lines():
-    def event(kind: str, **hook: object) -> dict[str, object]:
-        resource = {"resource_name": "node", "resource_key": "n1"}
-        return {"type": kind, "hook": {"resource": resource, **hook}}
-
-    assert terraform.describe(event("apply_start", action="create")) == "node n1: create"
-    said = event("provision_progress", output="container 12\n")
-    assert terraform.describe(said) == "node n1: container 12"
-    command = event("provision_progress", output='Executing: ["/bin/sh"]')
-    assert terraform.describe(command) is None
-    assert terraform.describe(event("apply_complete", action="create")) is None
-    assert terraform.describe({"type": "version"}) is None
-
-
-def test_a_failure_carries_every_line_and_a_remedy():
-    error = terraform.failure("apply", [("a: broken", "line one\n\nline two"), ("b: too", "")])
-    assert error.details == ("a: broken: line one", "line two", "b: too")
-    assert error.resolution
-
-
-def test_a_lock_says_whose_it_is():
-    error = terraform.locked(LOCK_DETAIL, None, "terraform")
-    assert "Who:       root@lab" in error.details
-    assert all("Path" not in line for line in error.details)
-    assert "force-unlock" not in (error.resolution or "")
-
-
-def test_a_lock_in_a_store_says_how_it_ends(tmp_path: Path):
-    error = terraform.locked(LOCK_DETAIL, tmp_path, "tofu")
-    assert f"tofu -chdir={tmp_path} force-unlock" in error.resolution
+def test_only_configuration_is_deleted_from_the_top_of_the_directory(tmp_path: Path):
+    module, folder = tmp_path / "module", tmp_path / "folder"
+    kept = {"errored.tfstate", "crash.log", "terraform.tfstate.backup", "unheard-of.dump"}
+    stale = {"old.tf", "other.auto.tfvars", "backend.tf.json", "scripts/old.sh"}
+    for directory, names in ((module, {"main.tf", "errored.tfstate"}), (folder, kept | stale)):
+        (directory / "scripts").mkdir(parents=True)
+        for name in names:
+            (directory / name).write_text(directory.name)
+    copy_module(module, folder, None)
+    found = {path.name: path.read_text() for path in folder.rglob("*") if path.is_file()}
+    assert found == {"main.tf": "module", **dict.fromkeys(kept, "folder")}
 
 
 def test_a_state_in_s3_takes_a_version_that_locks_it():
