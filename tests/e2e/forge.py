@@ -197,7 +197,7 @@ def open_forge(system: str, lab: Lab, directory: Path) -> Iterator[Forge]:
             shutil.copytree(lab.folder / name, checkout / name)
     git(checkout, "init", "--initial-branch=main")
     git(checkout, "remote", "add", "origin", f"http://127.0.0.1/{REPOSITORY}.git")
-    written = run([lab.command()[0], "init", str(config), "--pipeline", system])
+    written = run([lab.command()[0], "init", str(config), "--pipeline", system, "--all-wheels"])
     assert (written.status, "need from you" in written.out) == (0, False), written
     git(checkout, "add", "--all")
     git(checkout, "commit", "--message", "Describe the zone")

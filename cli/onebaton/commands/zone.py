@@ -3,7 +3,7 @@
 from pathlib import Path
 from typing import Annotated, Literal
 
-from typer import Argument, Exit, Option
+from typer import Argument, BadParameter, Exit, Option
 
 from onebaton import __version__, usecases
 from onebaton.commands.framework import (
@@ -76,11 +76,33 @@ def init(
             "existing cluster.yaml is left as it is, and --force only overwrites the workflows."
         ),
     ] = None,
+    default_branch: Annotated[
+        str | None,
+        Option(
+            metavar="NAME",
+            help="With --pipeline github: the repository's default branch. Default: git is asked.",
+        ),
+    ] = None,
+    all_wheels: Annotated[
+        bool,
+        Option(
+            "--all-wheels",
+            help="With --pipeline: also commit the wheels of all dependencies, about 45 MiB, for "
+            "a site without a package index.",
+        ),
+    ] = False,
 ) -> None:
     """Write the cluster.yaml of a new zone. For an existing zone, use `onebaton adopt`."""
     hosts = tuple(dict.fromkeys(host or ()))
     choices = usecases.configuration.Choices(platform, name, version, repository, full, hosts)
-    print_lines(usecases.configuration.init(path, choices, pipeline, force=force))
+    if default_branch is not None and pipeline != "github":
+        raise BadParameter("it needs --pipeline github", param_hint="--default-branch")
+    if all_wheels and pipeline is None:
+        raise BadParameter("it needs --pipeline", param_hint="--all-wheels")
+    workflows = None
+    if pipeline is not None:
+        workflows = usecases.configuration.PipelineChoices(pipeline, default_branch, all_wheels)
+    print_lines(usecases.configuration.init(path, choices, workflows, force=force))
 
 
 @app.command()
@@ -209,6 +231,12 @@ def check(
     print_lines(
         usecases.configuration.check(Options(config, version, state), files=not without_files)
     )
+
+
+@config_app.command()
+def sections(*, config: Config = DEFAULT_CONFIG) -> None:
+    """List the top-level settings that the file has, one on each line, for scripts."""
+    print_lines(usecases.configuration.list_sections(config))
 
 
 @config_app.command()

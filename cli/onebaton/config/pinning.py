@@ -1,32 +1,24 @@
-"""Packs the running onebaton and its dependencies as wheels, so that jobs need no package index."""
+"""Pins the running onebaton and its dependencies, so that the jobs install exactly these."""
 
-import base64
-import csv
 import hashlib
-import io
 import platform
-import re
+import sys
 import sysconfig
-import zipfile
-from collections.abc import Iterator
-from importlib import metadata
+import tempfile
+from collections.abc import Iterable
+from importlib.util import find_spec
 from pathlib import Path
 
-from packaging.requirements import Requirement
-from packaging.utils import canonicalize_name
+from packaging.utils import parse_wheel_filename
 
-import onebaton
-from onebaton.errors import UsageError, writing
-from onebaton.templates import part
+from onebaton import process
+from onebaton.config.wheels import list_installed, pack_wheel
+from onebaton.environment import Needs
+from onebaton.errors import DeadlineError, UnavailableError
 
 REQUIREMENTS, PACKAGES = "requirements.txt", "packages"
 HEADING = "# Written by `onebaton init --pipeline`. Run that again to pin another onebaton.\n"
-_PURE = "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n"
-#: What an installer or a run has added to a package.
-_ADDED = re.compile(
-    r"(^|/)(\.\.|__pycache__|\.terraform)/|\.egg-info/"
-    r"|^[^/]+\.dist-info/(RECORD|INSTALLER|REQUESTED|direct_url\.json|uv_\w+\.json)$"
-)
+_PIP = Needs(("PIP_*", "NETRC"))
 
 
 def is_operators_own(directory: Path) -> bool:
@@ -34,88 +26,46 @@ def is_operators_own(directory: Path) -> bool:
     return file.exists() and not file.read_text("utf-8", "replace").startswith(HEADING)
 
 
-def pin_installation(directory: Path) -> int:
-    """Write the wheels, and the list of their hashes; returns their size in bytes."""
-    python = (
-        f"# Python {sysconfig.get_python_version()} on {platform.system()} {platform.machine()}"
-    )
-    lines, wheels = [python, "--no-index", f"--find-links {PACKAGES}"], {}
-    for name, installed in sorted(_list_installed().items()):
-        file, content = _pack(name, installed)
-        wheels[directory / PACKAGES / file] = content
-        digest = hashlib.sha256(content).hexdigest()
-        lines.append(f"{name}=={installed.version} --hash=sha256:{digest}")
-    with writing(directory / PACKAGES):
-        (directory / PACKAGES).mkdir(parents=True, exist_ok=True)
-        for path, content in wheels.items():
-            path.write_bytes(content)
-        (directory / REQUIREMENTS).write_text(HEADING + "\n".join(lines) + "\n", "utf-8")
-        for former in {*(directory / PACKAGES).glob("*.whl")} - wheels.keys():
-            former.unlink()
-    return sum(map(len, wheels.values()))
+def pin_installation(directory: str, *, all_wheels: bool) -> dict[str, bytes]:
+    """The list of hashes and the wheels to commit, by their paths in the repository.
+
+    A dependency comes from the runner's package index if this machine's index has a wheel of it.
+    The others are packed, because the jobs build nothing. onebaton is always packed, and listed
+    by its path: on PyPI, its name belongs to another project.
+    """
+    installed = list_installed()
+    wanted = [f"{name}=={one.version}" for name, one in installed.items() if name != "onebaton"]
+    digests = {} if all_wheels else _hash_published_wheels(wanted)
+    python = f"{sysconfig.get_python_version()} on {platform.system()} {platform.machine()}"
+    lines, files = [f"# Python {python}", *(["--no-index"] if all_wheels else [])], {}
+    for name, one in sorted(installed.items()):
+        if name in digests:
+            lines.append(f"{name}=={one.version} --hash=sha256:{digests[name]}")
+        else:
+            file, content = pack_wheel(name, one)
+            files[path := f"{directory}/{PACKAGES}/{file}"] = content
+            lines.append(f"./{path} --hash=sha256:{hashlib.sha256(content).hexdigest()}")
+    return files | {f"{directory}/{REQUIREMENTS}": (HEADING + "\n".join(lines) + "\n").encode()}
 
 
-def _list_installed() -> dict[str, metadata.Distribution]:
-    """onebaton, and all that it needs on this Python."""
-    found, waiting, seen = {}, [("onebaton", "")], set()
-    while waiting:
-        if (wanted := waiting.pop()) in seen:
-            continue
-        seen.add(wanted)
-        name, extra = wanted
-        installed = next(iter(metadata.distributions(name=name)), None)
-        if installed is None or installed.files is None:
-            raise UsageError(
-                f"this onebaton cannot be pinned: pip has not installed {name}",
-                resolution="Run one from a virtual environment (docs/install.md).",
-            )
-        found[name] = installed
-        for needed in map(Requirement, installed.requires or ()):
-            if needed.marker is None or needed.marker.evaluate({"extra": extra}):
-                waiting += [(canonicalize_name(needed.name), one) for one in ("", *needed.extras)]
-    return found
-
-
-def _list_files(name: str, installed: metadata.Distribution) -> Iterator[tuple[str, Path]]:
-    files = ((str(file), Path(file.locate())) for file in installed.files or ())
-    if name != "onebaton":
-        yield from files
-        return
-    # In a checkout, the installation only points at the source.
-    yield from ((place, path) for place, path in files if ".dist-info/" in place)
-    parts = {f"onebaton/_parts/{one}": part(one) for one in ("packer", "terraform", "templates")}
-    for place, root in {"onebaton": Path(onebaton.__file__).parent, **parts}.items():
-        yield from ((f"{place}/{path.relative_to(root)}", path) for path in root.rglob("*"))
-
-
-def _pack(name: str, installed: metadata.Distribution) -> tuple[str, bytes]:
-    """A wheel's name and content. The same files give the same bytes."""
-    listed = _list_files(name, installed)
-    paths = {place: path for place, path in listed if path.is_file() and not _ADDED.search(place)}
-    files = {place: path.read_bytes() for place, path in paths.items()}
-    stem = f"{name.replace('-', '_')}-{installed.version}"
-    tops = (place.partition("/")[0] for place in files)
-    info = next((top for top in tops if top.endswith(".dist-info")), f"{stem}.dist-info")
-    # An older pip installs a source package without these two.
-    files.setdefault(f"{info}/METADATA", (installed.read_text("PKG-INFO") or "").encode())
-    wheel = files.setdefault(f"{info}/WHEEL", _PURE.encode()).decode()
-    files[f"{info}/RECORD"] = _list_digests(files, f"{info}/RECORD")
-    packed = io.BytesIO()
-    with zipfile.ZipFile(packed, "w") as archive:
-        for place, content in sorted(files.items()):
-            entry = zipfile.ZipInfo(place)
-            is_program = place in paths and paths[place].stat().st_mode & 0o100
-            entry.external_attr = (0o100755 if is_program else 0o100644) << 16
-            archive.writestr(entry, content, zipfile.ZIP_DEFLATED)
-    tags = zip(*(tag.split("-") for tag in re.findall(r"^Tag: (\S+)", wheel, re.M)), strict=True)
-    return f"{stem}-{'-'.join('.'.join(sorted({*one})) for one in tags)}.whl", packed.getvalue()
-
-
-def _list_digests(files: dict[str, bytes], own_name: str) -> bytes:
-    text = io.StringIO()
-    table = csv.writer(text, lineterminator="\n")
-    for place, content in sorted(files.items()):
-        digest = base64.urlsafe_b64encode(hashlib.sha256(content).digest()).rstrip(b"=").decode()
-        table.writerow((place, f"sha256={digest}", len(content)))
-    table.writerow((own_name, "", ""))
-    return text.getvalue().encode()
+def _hash_published_wheels(requirements: Iterable[str]) -> dict[str, str]:
+    """The SHA-256 of each package's wheel in the index. A package may have only an sdist."""
+    download = ["-m", "pip", "download", "--quiet", "--no-input", "--no-deps", "--prefer-binary"]
+    with tempfile.TemporaryDirectory(prefix="onebaton-") as scratch:
+        python = sys.executable
+        try:
+            if find_spec("pip") is None:  # as after `uv tool install`
+                process.run([python, "-m", "venv", f"{scratch}/venv"], timeout_s=120, needs=_PIP)
+                python = f"{scratch}/venv/bin/python"
+            argv = [python, *download, *requirements]
+            process.run(argv, timeout_s=900, needs=_PIP, cwd=Path(scratch), what="pip")
+        except (process.ProgramError, DeadlineError) as error:
+            raise UnavailableError(
+                f"the hashes of onebaton's dependencies cannot be fetched: {error.message}",
+                details=error.details[:-1],  # without the long command line
+                resolution="Correct what pip reports. Without a package index, pass --all-wheels.",
+            ) from error
+        return {
+            parse_wheel_filename(wheel.name)[0]: hashlib.sha256(wheel.read_bytes()).hexdigest()
+            for wheel in Path(scratch).glob("*.whl")
+        }

@@ -1,156 +1,141 @@
-"""Writes CI workflows. Each cluster has its own, named after its path; they share scripts."""
+"""Fits a cluster's CI workflows to its git repository, and then writes them."""
 
-import re
-import sysconfig
-from collections.abc import Iterator
+import os.path
+from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Literal
 
+from onebaton.config.checkout import Checkout
+from onebaton.config.gitlab_entry import ENTRY, read_entry
 from onebaton.config.load import load
-from onebaton.config.schema import ClusterConfig
-from onebaton.config.types import (
-    secrets_in,
+from onebaton.config.pinning import PACKAGES, is_operators_own, pin_installation
+from onebaton.config.pipeline_needs import list_needs
+from onebaton.config.workflow_files import (
+    Cluster,
+    System,
+    choose_slug,
+    list_clusters,
+    read_shared_files,
+    render_workflows,
 )
 from onebaton.errors import UsageError, writing
-from onebaton.templates import part, render_template
-
-System = Literal["github", "gitlab"]
-
-#: Names of templates below ``pipelines/``, and of the files rendered from them.
-_WORKFLOWS: dict[System, dict[str, str]] = {
-    "github": {
-        "github/plan.yml.j2": ".github/workflows/onebaton-{slug}-plan.yml",
-        "github/rollout.yml.j2": ".github/workflows/onebaton-{slug}-rollout.yml",
-        "github/night.yml.j2": ".github/workflows/onebaton-{slug}-night.yml",
-        "github/rebake.yml.j2": ".github/workflows/onebaton-{slug}-rebake.yml",
-    },
-    "gitlab": {"gitlab/pipeline.yml.j2": ".gitlab/onebaton-{slug}.gitlab-ci.yml"},
-}
-#: What no configuration can provide.
-RUNNERS: dict[System, str] = {
-    "github": "the jobs run on your self-hosted runner, so keep the repository private",
-    "gitlab": "the jobs run on your runner with the tag onebaton, and reach the merge request with "
-    "the token in the variable ONEBATON_GITLAB_TOKEN",
-}
-#: The only file that GitLab reads by default. An existing one is never changed.
-_GITLAB_ENTRY = ".gitlab-ci.yml"
 
 
 @dataclass(frozen=True, slots=True)
 class Pipeline:
-    """The files written, what the configuration still lacks, and the scripts' directory."""
+    """A cluster's workflows before they are written. Paths are relative to ``root``."""
 
-    written: tuple[Path, ...]
+    root: Path
+    #: Of the scripts and the wheels, which all clusters share.
+    directory: str
+    files: dict[str, str]
+    #: The default branch; empty on GitLab, which tells it to the jobs.
+    branch: str
+    #: What the operator must change before the jobs work.
     needs: tuple[str, ...]
-    directory: Path
 
 
-def write_pipeline(system: System, config: Path, *, force: bool) -> Pipeline:
-    """Write a cluster's workflows into its git repository; ``force`` replaces changed files."""
-    cluster = load(config, files=False, examples=True)
-    root = _repository(config)
-    files = render_pipeline(system, config.absolute().relative_to(root), cluster.zone.name)
-    has_entry = system == "gitlab" and (root / _GITLAB_ENTRY).exists()
-    if has_entry:
-        del files[_GITLAB_ENTRY]
-    new = {root / name: text for name, text in files.items() if _differs(root / name, text)}
-    existing = [str(path.relative_to(root)) for path in new if path.exists()]
-    if existing and not force:
+def fit_pipeline(system: System, path: Path, *, branch: str | None = None) -> Pipeline:
+    """Render the workflows for the repository of a configuration. Nothing is written.
+
+    :raises UsageError: if the repository cannot hold them.
+    """
+    checkout = Checkout.around(path)
+    root, path = checkout.root, path.parent.resolve() / path.name
+    settings, config = load(path, files=False, examples=True), path.relative_to(root)
+    branch = (branch or checkout.find_default_branch()) if system == "github" else ""
+    _require_plain_names(checkout, config, branch)
+
+    known, entry = list_clusters(system, root), read_entry(root)
+    cluster = Cluster(choose_slug(config, known), config, settings.zone.name)
+    files = render_workflows(system, cluster, branch=branch, stages=entry.choose_stages())
+    needs: list[str] = []
+    if system == "gitlab":
+        (jobs,) = files
+        if os.path.lexists(root / ENTRY):
+            needs += entry.list_needs(jobs)
+        else:
+            files[ENTRY] = f"include:\n  - local: {jobs}\n"
+    directory = f".{system}/onebaton"
+    _require_committable(checkout, files, directory)
+
+    needs += [
+        f"The zone of {other.config} is also named {other.zone}, so the jobs of both would share "
+        "their queue and their comments: move one of them to another repository, or rename a new "
+        "zone."
+        for other in known
+        if other.zone == cluster.zone and other.config != config
+    ]
+    needs += list_needs(settings, config, checkout)
+    return Pipeline(root, directory, files | read_shared_files(system), branch, tuple(needs))
+
+
+def write_pipeline(pipeline: Pipeline, *, all_wheels: bool, force: bool) -> dict[Path, str]:
+    """Write the workflows, and pin onebaton. Returns "wrote" or "removed" for each changed file.
+
+    Without ``force``, nothing is written if an existing file would change.
+    """
+    root, directory = pipeline.root, pipeline.root / pipeline.directory
+    files = {root / name: text.encode() for name, text in pipeline.files.items()}
+    unneeded: list[Path] = []
+    if not is_operators_own(directory):
+        pinned = pin_installation(pipeline.directory, all_wheels=all_wheels)
+        files |= {root / name: content for name, content in pinned.items()}
+        unneeded = sorted(set((directory / PACKAGES).glob("*.whl")) - files.keys())
+    new = sorted(path for path in files if not path.is_file() or path.read_bytes() != files[path])
+    if not force and (existing := [*filter(Path.exists, new), *unneeded]):
         raise UsageError(
             "pipeline files already exist with different content",
-            details=existing,
+            details=[str(path.relative_to(root)) for path in existing],
             resolution="Review them, then pass --force to overwrite them.",
         )
-    for path, text in new.items():
+    for path in new:
         with writing(path):
             path.parent.mkdir(parents=True, exist_ok=True)
-            path.write_text(text, encoding="utf-8")
-    needs = [*_needs_of(cluster, root), *_needs_variables(cluster)]
-    included = next(name for name in files if name.endswith(".yml"))
-    if has_entry and included not in (root / _GITLAB_ENTRY).read_text("utf-8", "replace"):
-        entry = f"Add to {_GITLAB_ENTRY}, which was not changed: include: [{{local: {included}}}]"
-        needs.insert(0, entry)
-    return Pipeline(tuple(sorted(new)), tuple(needs), root / f".{system}/onebaton")
+            path.write_bytes(files[path])
+    for path in unneeded:
+        with writing(path):
+            path.unlink()
+    return dict.fromkeys(new, "wrote") | dict.fromkeys(unneeded, "removed")
 
 
-def render_pipeline(system: System, config: Path, zone: str) -> dict[str, str]:
-    """The text of each file. All paths, ``config`` too, are relative to the repository."""
-    slug = _slug(config)
-    variables = {
-        "slug": slug,
-        "folder": config.parent.as_posix().removeprefix("."),
-        "config": config.as_posix(),
-        "zone": zone,
-        "python": sysconfig.get_python_version(),
-    }
-    files = {
-        name.format(slug=slug): render_template(f"pipelines/{template}", variables)
-        for template, name in _WORKFLOWS[system].items()
-    }
-    for directory in ("scripts", system):
-        for script in part("templates", "pipelines", directory).glob("*.sh"):
-            files[f".{system}/onebaton/{script.name}"] = script.read_text(encoding="utf-8")
-    if system == "gitlab":
-        files[_GITLAB_ENTRY] = f"include:\n  - local: .gitlab/onebaton-{slug}.gitlab-ci.yml\n"
-    return files
-
-
-def _slug(config: Path) -> str:
-    """The name of this cluster's workflows: ``prod`` for ``prod/cluster.yaml``."""
-    words = config.parent.parts if config.stem == "cluster" else (*config.parent.parts, config.stem)
-    return re.sub(r"[^a-z0-9]+", "-", "-".join(words).lower()).strip("-") or "cluster"
-
-
-def _repository(config: Path) -> Path:
-    for directory in config.absolute().parents:
-        if (directory / ".git").exists():
-            return directory
-    raise UsageError(
-        f"{config} is not in a git repository",
-        resolution="Move it into the repository for the workflows, or run git init.",
-    )
-
-
-def _differs(path: Path, text: str) -> bool:
-    return not path.is_file() or path.read_text(encoding="utf-8", errors="replace") != text
-
-
-def _needs_variables(cluster: ClusterConfig) -> Iterator[str]:
-    """The variables of the CI system that this configuration cannot do without."""
-    sources = (source.model_dump(exclude_none=True) for _, source in secrets_in(cluster))
-    has_aws_secret = any(source.keys() - {"env", "file", "command"} for source in sources)
-    has_aws_state = "://" in cluster.state and cluster.s3.endpoint_url is None
-    if cluster.platform.kind == "aws" or has_aws_state or has_aws_secret:
-        yield (
-            "The jobs reach AWS: set the variables ONEBATON_AWS_REGION, ONEBATON_AWS_PLAN_ROLE and "
-            "ONEBATON_AWS_ROLLOUT_ROLE, unless the runner has a role of its own."
+def _require_plain_names(checkout: Checkout, config: Path, branch: str) -> None:
+    """Refuse the names that GitHub or GitLab would expand, however they are quoted."""
+    if "$" in str(config) or not str(config).isprintable():
+        raise UsageError(
+            f"a workflow cannot name the file {str(config)!r}",
+            resolution="Rename it, so that its path has no $ and no control character.",
         )
-    if cluster.plans.require_signature:
-        yield "Plans must be signed: set the variable ONEBATON_SIGN_KEY to a key on the runner."
+    if branch and ("${{" in branch or not checkout.is_branch_name(branch)):
+        raise UsageError(
+            f"a workflow cannot name the branch {branch!r}",
+            resolution="Pass another name as --default-branch.",
+        )
 
 
-def _needs_of(cluster: ClusterConfig, root: Path) -> Iterator[str]:
-    """What must change in this configuration before a pipeline can use it."""
-    if "://" not in cluster.state and Path(cluster.state).is_relative_to(root):
-        yield (
-            "`state` is inside the checkout, which every pipeline run empties: use "
-            "s3://BUCKET/PREFIX, or an absolute path on the runner."
+def _require_committable(checkout: Checkout, workflows: Iterable[str], directory: str) -> None:
+    """Refuse to write what a commit would leave out, or would store in another form.
+
+    Inside of ``directory``, onebaton's own .gitignore and .gitattributes take precedence.
+    """
+    if linked := [
+        name
+        for name in (*workflows, directory)
+        if (checkout.root / name).resolve() != checkout.root / name
+    ]:
+        raise UsageError(
+            "the pipeline's files would be behind a symbolic link",
+            details=linked,
+            resolution="Replace the link with a directory, then run the same command again.",
         )
-    elif cluster.local_directory.is_relative_to(root):
-        yield ("`local` is inside the checkout, which every run empties: use a path on the runner.")
-    sources = dict(secrets_in(cluster))
-    files = {"ssh.key": cluster.ssh.key}
-    files |= {f"{key}.file": s.file for key, s in sources.items() if s.file is not None}
-    inside = [key for key, path in files.items() if path.is_relative_to(root)]
-    if inside:
-        yield (
-            f"{' and '.join(inside)} {'name' if inside[1:] else 'names'} a file in the checkout, "
-            f"which must hold no secret: use an absolute path on the runner, or a `command`."
+    ignored = checkout.find_ignored([*workflows, f"{directory}/.gitignore"])
+    filtered = checkout.find_filtered(workflows)
+    if ignored or filtered:
+        raise UsageError(
+            "git would not commit the pipeline's files as they are, so none was written",
+            details=[
+                *(f"{name} is ignored by the rule {rule}" for name, rule in ignored.items()),
+                *(f"{name} has filter={kind} in .gitattributes" for name, kind in filtered.items()),
+            ],
+            resolution="Exempt these paths from those rules, then run the same command again.",
         )
-    for key, source in sources.items():
-        if source.env is not None:
-            yield (
-                f"{key} comes from the environment variable {source.env}: set it for the runner's "
-                f"service, or fetch it with a `command` that uses the AWS role."
-            )

@@ -1,19 +1,21 @@
 """``init`` and ``config``: write and check ``cluster.yaml``. Each yields the lines to print."""
 
 from collections.abc import Iterator
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from onebaton.config.base import check_base
+from onebaton.config.checkout import Checkout
 from onebaton.config.gitignore import ignore_private_files
 from onebaton.config.load import load, schema
-from onebaton.config.pinning import PACKAGES, REQUIREMENTS, is_operators_own, pin_installation
-from onebaton.config.pipeline import RUNNERS, System, write_pipeline
+from onebaton.config.pinning import PACKAGES, REQUIREMENTS, is_operators_own
+from onebaton.config.pipeline import fit_pipeline, write_pipeline
 from onebaton.config.release_urls import is_series
 from onebaton.config.repository import RepositoryConfig
 from onebaton.config.schema import ModuleConfig
 from onebaton.config.starter import Choices, choose_repository, write_config, write_module
 from onebaton.config.types import secrets_in
+from onebaton.config.workflow_files import System
 from onebaton.configuration.overlay.directory import read_overlay
 from onebaton.context import SystemClock
 from onebaton.errors import UsageError
@@ -26,13 +28,32 @@ from onebaton.workflows.target.series import resolve_series
 
 __all__ = ["Choices", "schema"]
 
+#: What no configuration can provide.
+_RUNNERS: dict[System, str] = {
+    "github": "the jobs run on your self-hosted runner, so keep the repository private",
+    "gitlab": "the jobs run on your runner with the tag onebaton, and reach the merge request with "
+    "the token in the variable ONEBATON_GITLAB_TOKEN",
+}
 
-def init(path: Path, choices: Choices, pipeline: System | None, *, force: bool) -> Iterator[str]:
+
+@dataclass(frozen=True, slots=True)
+class PipelineChoices:
+    system: System
+    #: The default branch, if git is not to be asked.
+    branch: str | None = None
+    all_wheels: bool = False
+
+
+def init(
+    path: Path, choices: Choices, pipeline: PipelineChoices | None, *, force: bool
+) -> Iterator[str]:
     if choices.hosts and choices.platform != "podman":
         raise UsageError(
             f"--host is for the platform podman, not {choices.platform}",
             resolution="Leave it out, and fill in `platform` in cluster.yaml.",
         )
+    if pipeline is not None:
+        Checkout.around(path)  # without a repository, not even cluster.yaml is written
     if pipeline is None or not path.exists():
         if is_series(choices.version):
             repository = RepositoryConfig.of_draft(choose_repository(choices))
@@ -49,20 +70,32 @@ def init(path: Path, choices: Choices, pipeline: System | None, *, force: bool) 
         yield from _init_pipeline(pipeline, path, force=force)
 
 
-def _init_pipeline(system: System, path: Path, *, force: bool) -> Iterator[str]:
-    workflows = write_pipeline(system, path, force=force)
-    yield from (f"wrote {file}" for file in workflows.written)
-    if not workflows.written:
+def _init_pipeline(choices: PipelineChoices, path: Path, *, force: bool) -> Iterator[str]:
+    pipeline = fit_pipeline(choices.system, path, branch=choices.branch)
+    if pipeline.needs:
+        yield "What the jobs need from you:"
+        yield from (f"{number:2}. {need}" for number, need in enumerate(pipeline.needs, start=1))
+        yield ""
+    changes = write_pipeline(pipeline, all_wheels=choices.all_wheels, force=force)
+    yield from (f"{change} {file}" for file, change in changes.items())
+    if not changes:
         yield "the workflows are up to date"
-    if is_operators_own(workflows.directory):
-        yield f"the jobs install your own {workflows.directory / REQUIREMENTS}"
+    directory = pipeline.root / pipeline.directory
+    if is_operators_own(directory):
+        yield f"the jobs install your own {directory / REQUIREMENTS}"
     else:
-        size_mib = pin_installation(workflows.directory) >> 20
-        yield f"pinned this onebaton in {workflows.directory / PACKAGES} ({size_mib} MiB)"
-    yield f"{RUNNERS[system]} (docs/pipelines.md)"
-    if workflows.needs:
-        yield from ("", "What they need from you:")
-        yield from (f"{number:2}. {need}" for number, need in enumerate(workflows.needs, start=1))
+        size_mib = sum(wheel.stat().st_size for wheel in (directory / PACKAGES).iterdir()) / 2**20
+        rest = "" if choices.all_wheels else "; the jobs fetch its dependencies by hash"
+        yield f"pinned this onebaton in {directory / PACKAGES} ({size_mib:.1f} MiB){rest}"
+    if pipeline.branch:
+        yield f"rollouts run from the branch {pipeline.branch}; for another, pass --default-branch"
+    yield f"{_RUNNERS[choices.system]} (docs/pipelines.md)"
+
+
+def list_sections(path: Path) -> list[str]:
+    """The top-level settings to which a file gives a value."""
+    config = load(path, files=False)
+    return sorted(name for name in config.model_fields_set if getattr(config, name) is not None)
 
 
 def check(options: Options, *, files: bool) -> Iterator[str]:

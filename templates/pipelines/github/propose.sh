@@ -19,7 +19,8 @@ number=$(api GET "pulls?state=open&head=${GITHUB_REPOSITORY%/*}:$branch" |
   jq --raw-output '.[0].number // empty')
 proposed_blob=''
 if [ -n "$number" ]; then
-  proposed_blob=$(api GET "contents/$file?ref=$branch" | jq --raw-output .sha)
+  path=$(jq --null-input --raw-output --arg file "$file" '$file | split("/") | map(@uri) | join("/")')
+  proposed_blob=$(api GET "contents/$path?ref=$branch" | jq --raw-output .sha)
 fi
 # A new commit would need another plan and another approval.
 if [ "$proposed_blob" != "$(git hash-object -- "$file")" ]; then

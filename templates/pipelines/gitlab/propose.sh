@@ -27,7 +27,8 @@ number=$(api GET "$project/merge_requests?state=opened&source_branch=$branch" |
     '[.[] | select((.source_project_id | tostring) == $own)][0].iid // empty')
 proposed_blob=''
 if [ -n "$number" ]; then
-  proposed_blob=$(api GET "$project/repository/files/${file//\//%2F}?ref=$branch" | jq --raw-output .blob_id)
+  path=$(jq --null-input --raw-output --arg file "$file" '$file | @uri')
+  proposed_blob=$(api GET "$project/repository/files/$path?ref=$branch" | jq --raw-output .blob_id)
 fi
 # A new commit would need another plan and another approval.
 if [ "$proposed_blob" != "$(git hash-object -- "$file")" ]; then

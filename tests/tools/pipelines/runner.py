@@ -13,6 +13,8 @@ from ruamel.yaml import YAML
 EXAMPLE = Path(__file__).parents[3] / "examples" / "podman" / "cluster.yaml"
 #: Generous, because a busy machine is slow.
 TIMEOUT_S = 180
+#: Keeps pip from this machine's settings and from the network.
+NO_INDEX = {"PIP_CONFIG_FILE": os.devnull, "PIP_NO_INDEX": "1", "PIP_FIND_LINKS": ""}
 
 #: Logs its arguments, then answers as ``responses.json`` specifies.
 FAKE_ONEBATON = """\
@@ -98,7 +100,7 @@ class Runner:
                 "PATH": f"{self.bin}:/usr/bin:/bin",
                 "HOME": str(self.directory),
                 "LANG": "C.UTF-8",
-                "PIP_NO_INDEX": "1",
+                **NO_INDEX,
                 "FAKE_DIRECTORY": str(self.directory),
                 "ONEBATON_POLL_S": "0",
                 "ONEBATON_CONFIG": "cluster.yaml",
@@ -115,11 +117,12 @@ class Runner:
         return Result(done.returncode, done.stdout, done.stdout + done.stderr)
 
 
-def init(repository: Path, *arguments: str, status: int = 0) -> str:
-    """Run the real ``onebaton init``, and return its output."""
+def init(repository: Path, *arguments: str, status: int = 0, **env: str) -> str:
+    """Run the real ``onebaton init``, and return its output. pip has only what ``env`` names."""
     done = subprocess.run(
         [Path(sys.executable).parent / "onebaton", "init", *arguments],
         cwd=repository,
+        env={**os.environ, **NO_INDEX, **env},
         capture_output=True,
         text=True,
         timeout=TIMEOUT_S,
@@ -132,6 +135,10 @@ def init(repository: Path, *arguments: str, status: int = 0) -> str:
 def create_repository(directory: Path, *configs: str) -> Path:
     """Create a git repository with these configurations and their pipelines for both systems."""
     git(directory, "init", "--quiet", "--initial-branch", "main")
+    for system in ("github", "gitlab"):
+        # With the operator's own list, nothing is pinned; test_pinning.py tests that.
+        (directory / f".{system}/onebaton").mkdir(parents=True)
+        (directory / f".{system}/onebaton/requirements.txt").touch()
     for config in configs:
         (directory / config).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(EXAMPLE, directory / config)

@@ -30,6 +30,16 @@ RUN_URL = "https://ci.example.org/runs/5"
 REBAKE_BRANCH = "onebaton-rebake-lab"
 PENDING_PLAN = {"status": 3, "writes": {"--out": "planned", "--markdown": f"{PLAN}\nthe plan"}}
 REFUSAL = {"status": 4, "out": "error: z-a2 is unhealthy"}
+#: During its backup, only the job's script gets a signal, as on GitHub.
+CANCELLED_BACKUP = """\
+#!/bin/bash
+echo "$*" >> "$FAKE_DIRECTORY/calls"
+trap 'echo finished its step; exit 0' TERM
+case $1 in
+  config) printf 'backup\\nclones\\n' ;;
+  backup) kill -TERM "$PPID"; for _ in {1..300}; do sleep 0.1; done ;;
+esac
+"""
 
 both_systems = pytest.mark.parametrize("system", ["github", "gitlab"])
 gitlab_only = pytest.mark.parametrize("system", ["gitlab"])
@@ -315,19 +325,42 @@ def test_gitlab_keeps_the_aws_token_private_and_removes_it(runner):
 
 
 @pytest.mark.parametrize(("doctor", "drift", "first_failure"), [(0, 0, 0), (0, 3, 3), (4, 3, 4)])
-def test_the_nightly_job_runs_every_check(runner, doctor, drift, first_failure):
+def test_the_nightly_job_runs_every_check_and_the_backup(runner, doctor, drift, first_failure):
     runner.respond(
-        doctor={"status": doctor, "out": "examined"}, drift={"status": drift, "out": "compared"}
+        config={"out": "backup"},
+        doctor={"status": doctor, "out": "examined"},
+        drift={"status": drift, "out": "compared"},
+        backup={"out": "stored"},
     )
-    assert runner.script("night.sh", ONEBATON_DRILL="false").status == first_failure
-    for text in (f"doctor (status {doctor})", f"drift (status {drift})", "examined", "compared"):
+    assert runner.script("night.sh").status == first_failure
+    for text in (f"doctor (status {doctor})", f"drift (status {drift})", "compared", "stored"):
         assert text in runner.read("night.md")
 
 
-def test_the_nightly_job_runs_a_drill_if_backups_and_clones_are_configured(runner):
-    runner.respond(doctor={}, drift={}, drill={"status": 1})
-    assert runner.script("night.sh").status == 1
-    assert runner.calls[-1] == "drill --plain"
+@pytest.mark.parametrize(
+    ("sections", "env", "failing", "commands"),
+    [
+        ("backup\nclones", {}, "", ["backup create", "drill", "backup prune"]),
+        ("backup\nclones", {}, "backup", ["backup create"]),
+        ("backup\nclones", {}, "drill", ["backup create", "drill"]),
+        ("backup\nclones", {"ONEBATON_BACKUP": "false"}, "", ["drill"]),
+        ("backup\nclones", {"ONEBATON_DRILL": "false"}, "", ["backup create", "backup prune"]),
+        ("backup\nzone", {}, "", ["backup create", "backup prune"]),
+        ("clones\nzone", {}, "", []),
+    ],
+)
+def test_the_nightly_job_takes_the_backup_that_it_tests(runner, sections, env, failing, commands):
+    responses = {name: {"status": int(name == failing)} for name in ("backup", "drill")}
+    runner.respond(config={"out": sections}, doctor={}, drift={}, **responses)
+    assert runner.script("night.sh", **env).status == bool(failing)
+    assert runner.calls[3:] == [f"{command} --plain" for command in commands]
+
+
+def test_a_cancelled_nightly_job_lets_its_command_finish_and_starts_no_other(runner):
+    runner.add_tool("onebaton", CANCELLED_BACKUP)
+    assert runner.script("night.sh").status == 130
+    assert [call.split()[0] for call in runner.calls] == ["config", "doctor", "drift", "backup"]
+    assert "finished its step" in runner.read("night.md")
 
 
 @both_systems
@@ -388,14 +421,6 @@ def build_wheel(directory: Path) -> Path:
         }.items():
             archive.writestr(f"fake-1.0.dist-info/{name}", text)
     return wheel
-
-
-def test_the_pinned_onebaton_is_installed_without_an_index(runner, tmp_path):
-    (runner.bin / "onebaton").unlink()
-    result = runner.script("install.sh", f"{tmp_path}/venv")
-    assert result.status == 0, result.output
-    assert runner.shell(f"{tmp_path}/venv/bin/onebaton init new.yaml").status == 0
-    assert "zone:" in runner.read("new.yaml")
 
 
 def test_packages_are_installed_only_with_matching_hashes(runner, tmp_path):

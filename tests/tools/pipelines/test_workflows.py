@@ -112,7 +112,7 @@ def test_github_jobs_have_only_their_own_credentials(workflows, github):
     assert privileges(github) == {
         "check": set(),
         "plan": {"AWS_PLAN_ROLE"},
-        "night": {"AWS_PLAN_ROLE"},
+        "night": {"AWS_NIGHT_ROLE"},
         "rebake": {"AWS_BAKE_ROLE"},
         "rollout": {*ROLLOUT_PRIVILEGES, "SIGN_KEY"},
     }
@@ -183,7 +183,7 @@ def test_gitlab_jobs_have_only_their_own_credentials(gitlab):
     assert privileges(gitlab) == {
         "check": set(),
         "plan": {"AWS_PLAN_ROLE"},
-        "night": {"AWS_PLAN_ROLE"},
+        "night": {"AWS_NIGHT_ROLE"},
         "rebake": {"AWS_BAKE_ROLE"},
         "rollout": {*ROLLOUT_PRIVILEGES, "SIGN_KEY"},
         **dict.fromkeys(MANUAL, ROLLOUT_PRIVILEGES),
@@ -193,13 +193,14 @@ def test_gitlab_jobs_have_only_their_own_credentials(gitlab):
 
 def test_gitlab_jobs_run_only_on_their_own_events(gitlab):
     merge_request = '$CI_PIPELINE_SOURCE == "merge_request_event"'
-    main = '$CI_PIPELINE_SOURCE == "push" && $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH'
+    is_default = "$CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH"
+    main = f'$CI_PIPELINE_SOURCE == "push" && {is_default}'
     schedule = '$CI_PIPELINE_SOURCE == "schedule"'
     is_no_fork = "$CI_MERGE_REQUEST_SOURCE_PROJECT_ID == $CI_PROJECT_ID"
     assert {name: job["rules"] for name, job in gitlab.items()} == {
         "check": [{"if": merge_request}],
         "plan": [{"if": f"{merge_request} && {is_no_fork}"}],
-        "night": [{"if": f'{schedule} && $ONEBATON_REBAKE != "true"'}],
+        "night": [{"if": f'{schedule} && {is_default} && $ONEBATON_REBAKE != "true"'}],
         "rebake": [{"if": f'{schedule} && $ONEBATON_REBAKE == "true"'}],
         "rollout": [{"if": main}],
         **{name: [{"if": main, "when": "manual", "allow_failure": True}] for name in MANUAL},
@@ -212,6 +213,11 @@ def test_gitlab_changes_the_zone_in_one_uninterrupted_job_at_a_time(gitlab):
     for job in (gitlab[name] for name in ("rollout", *MANUAL)):
         assert job["resource_group"] == job["environment"]["name"] == "onebaton-lab"
         assert job["interruptible"] is False
+
+
+def test_gitlab_jobs_inherit_only_the_projects_tags(gitlab):
+    for job in gitlab.values():
+        assert (job["inherit"], job["dependencies"]) == ({"default": ["tags"]}, [])
 
 
 def test_init_overwrites_an_edited_workflow_only_with_force(repository):
