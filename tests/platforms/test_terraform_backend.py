@@ -4,6 +4,7 @@ import json
 import multiprocessing
 import time
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -20,6 +21,7 @@ from onebaton.platform.terraform import S3Backend
 pytestmark = pytest.mark.integration
 
 STATE = "zone/terraform/module.tfstate"
+LOCK = f"{STATE}.tflock"
 EXPIRED = answers("400 Bad Request", "ExpiredToken")
 
 
@@ -164,18 +166,25 @@ def test_break_lock_removes_the_lock_of_a_killed_job_from_another_machine(zone: 
     without_the_clusters_lock = zone.run("third")
     without_the_clusters_lock.lock.may_break = True
     with pytest.raises(LockedError):
-        without_the_clusters_lock.preview(desired)
+        without_the_clusters_lock.apply(desired)
 
     zone.changing_run("fourth", break_lock=True).apply(desired)
     assert zone.keys() == [STATE]
 
 
-def test_break_lock_leaves_a_lock_that_is_younger_than_the_run(zone: Zone):
-    lock = {"ID": "theirs", "Operation": "OperationTypeApply", "Created": "2999-01-01T00:00:00Z"}
-    zone.objects.client.put_object(Bucket=BUCKET, Key=f"{STATE}.tflock", Body=json.dumps(lock))
+def test_break_lock_removes_a_lock_without_an_apply_but_none_that_comes_later(zone: Zone):
+    lock = json.dumps({"ID": "theirs", "Operation": "OperationTypeApply"})
+    put_lock = partial(zone.objects.client.put_object, Bucket=BUCKET, Key=LOCK, Body=lock)
+    zone.run().apply([zone.lab.spec(1)])
+    stored = zone.read(STATE)
+    put_lock()
+    run = zone.changing_run("second", break_lock=True)
+    run.nodes()
+    assert (zone.keys(), zone.read(STATE)) == ([STATE], stored)
+    put_lock()
     with pytest.raises(LockedError):
-        zone.changing_run(break_lock=True).apply([zone.lab.spec(1)])
-    assert zone.keys() == [f"{STATE}.tflock"]
+        run.apply([])
+    assert zone.keys() == [STATE, LOCK]
 
 
 def is_running(pid: str) -> bool:

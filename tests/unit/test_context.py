@@ -96,6 +96,14 @@ def test_what_the_file_says_of_a_cut_over_reaches_the_planner(directory):
     assert (cut.rehearsal, cut.accepted.tables) == (None, frozenset())
 
 
+def test_the_platform_knows_when_it_may_break_terraforms_lock(directory):
+    with cluster(directory, break_lock=True) as context:
+        lock = context.platform.lock
+        with context.hold_lock("rollout"):
+            assert (lock.is_held, lock.may_break) == (True, True)
+        assert not lock.is_held
+
+
 def test_the_state_in_s3_and_what_stays_here(directory):
     changes = (
         ('state: ".onebaton"', "state: s3://zones/lab"),

@@ -455,7 +455,7 @@ class TerraformPlatform(ABC):
         :raises StepFailedError: if a node could not be created; a second run repairs it.
         """
         self.check()
-        self._terraform.push_unsaved()
+        self._terraform.recover()
         self._wait_for_terminations()
         inventory, todo = self._difference(desired, recreate)
         lines = todo.lines()

@@ -36,9 +36,9 @@ from onebaton.errors import (
 from onebaton.model.node import RecordedChange, StateIdentity
 from onebaton.platform.terraform_directory import UNSAVED, copy_module
 from onebaton.platform.terraform_output import (
-    HeldLock,
     describe,
     explain_failure,
+    find_lock_id,
     parse_event,
     read_reason,
     reported_error,
@@ -195,9 +195,9 @@ class Terraform:
         self._is_checked = False
         #: What ``state pull`` printed, by the content of the local state file at that time.
         self._pulled: dict[bytes, str] = {}
-        self._started = datetime.now(UTC)
         self._has_warned = False
-        self._has_tried_push = False
+        self._has_recovered = False
+        self._has_broken_lock = False
         # CHECKPOINT_DISABLE keeps Terraform from looking for new versions.
         self._env = {
             **self.env,
@@ -236,17 +236,13 @@ class Terraform:
     def read_state(self) -> StoredState:
         """Read the state itself: ``terraform show`` would start the provider, which is slow.
 
-        A run that holds the cluster's lock first pushes an unsaved state; any other run names it.
+        A run that holds the cluster's lock first recovers; any other run names an unsaved state.
         """
-        if self.lock.is_held and not self._has_tried_push:
-            self.push_unsaved()
+        if self.lock.is_held and not self._has_recovered:
+            self.recover()
         if self._unsaved.exists() and not self._has_warned:
             self._has_warned = True
-            self.reporter.warn(
-                f"Terraform's latest state is only in {self._unsaved}, so the list of nodes may "
-                "be out of date. Keep that file: the next command that changes the zone from this "
-                "machine pushes it."
-            )
+            self.reporter.warn(f"the list of nodes may be out of date. {self._describe_unsaved()}")
         return StoredState(self._stored())
 
     @property
@@ -273,14 +269,37 @@ class Terraform:
     def _unsaved(self) -> Path:
         return self.directory / UNSAVED
 
-    def push_unsaved(self) -> None:
+    def recover(self) -> None:
+        """Deal with what an earlier run has left: its lock, and a state that it could not save."""
+        self._has_recovered = True
+        if self.lock.is_held and self.lock.may_break and not self._has_broken_lock:
+            # Only once: a later lock is not that of the run which this one replaces.
+            self._has_broken_lock = True
+            self._break_lock()
+        self._push_unsaved()
+
+    def _break_lock(self) -> None:
+        if not self._has_backend:
+            return  # a local state's lock ends with its process
+        self.prepare()
+        try:
+            # Only a command that fails to take the lock shows its id. This one changes nothing.
+            self._run("state rm", "terraform_data.none", dry_run=_FLAG, lock_timeout=LOCK_TIMEOUT)
+        except LockedError as error:
+            if (identity := find_lock_id(error.details)) is None:
+                raise
+            self._run("force-unlock", identity, force=_FLAG)
+            self.reporter.warn(f"removed Terraform's lock {identity}")
+        except StepFailedError:
+            pass  # it got the lock, and found no state or no such resource
+
+    def _push_unsaved(self) -> None:
         """Store the state that a failed apply could only write to a file, if there is one.
 
         The file is kept under another name. Errors name it.
         """
         if not self._unsaved.exists():
             return
-        self._has_tried_push = True
         try:
             self.prepare()
             self._require_nothing_newer()
@@ -294,7 +313,6 @@ class Terraform:
                 )
             error.details = (*error.details, self._describe_unsaved())
             raise
-        self._has_tried_push = False
         kept = self._unsaved.rename(f"{self._unsaved}.pushed-{datetime.now(UTC):%Y%m%dT%H%M%S}")
         self.reporter.note(f"pushed the state that Terraform could not save; a copy is {kept}")
 
@@ -379,7 +397,7 @@ class Terraform:
         except OnebatonError as error:
             try:
                 # Now, if the store answers again: a pipeline's job may lose its directory.
-                self.push_unsaved()
+                self._push_unsaved()
             except OnebatonError:
                 error.details = (*error.details, self._describe_unsaved())
             raise
@@ -397,27 +415,11 @@ class Terraform:
         has_events: bool = False,
         **options: object,
     ) -> str:
-        """Run a command, and return its output. If a lock may be broken, it runs a second time."""
+        """Run a command, and return its output."""
         # Without a path the library reads a state in the current directory; this one cannot exist.
         no_state = f"{os.devnull}/none"
         builder = python_terraform.Terraform(terraform_bin_path=self._executable, state=no_state)
         argv = [*map(str, builder.generate_cmd_string(command, *args, no_color=_FLAG, **options))]
-        try:
-            return self._execute(command, argv, timeout_s, has_events=has_events)
-        except LockedError as error:
-            held = HeldLock.find(error.details)
-            may_break = self.lock.is_held and self.lock.may_break and self._has_backend
-            # A lock that is younger than this run is not that of the run which it replaces.
-            if held is None or not may_break or held.created > self._started:
-                raise
-        unlock = [self._executable, "force-unlock", "-no-color", "-force", held.id]
-        self._execute("force-unlock", unlock, QUERY_TIMEOUT_S, has_events=False)
-        self.reporter.warn(f"removed Terraform's lock {held.id} of {held.created:%F %T} UTC")
-        return self._execute(command, argv, timeout_s, has_events=has_events)
-
-    def _execute(
-        self, command: str, argv: Sequence[str], timeout_s: float, *, has_events: bool
-    ) -> str:
         errors: list[tuple[str, str]] = []
 
         def on_event(line: str) -> None:

@@ -3,9 +3,7 @@
 import json
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
-from datetime import UTC, datetime
-from typing import Any, Self
+from typing import Any
 
 from onebaton.errors import LockedError, OnebatonError, StepFailedError, UnavailableError
 from onebaton.process import SHOWN_LINES
@@ -20,6 +18,7 @@ _PASSWORD = re.compile(r"(?<=://)[^/\s]+@")
 _DENIED = re.compile(r"api error AccessDenied")
 _EXPIRED = re.compile(r"api error (ExpiredToken|RequestExpired)")
 _NO_PROVIDER = re.compile(r"Failed to (query available provider packages|install provider)")
+_LOCK_ID = re.compile(r"ID: +(\w\S*)")
 #: The answers of S3 and of the kernel if a lock exists.
 _TAKEN = re.compile(r"api error PreconditionFailed|resource temporarily unavailable")
 
@@ -81,23 +80,9 @@ def _lines(text: str) -> list[str]:
     return [line for line in stripped if line]
 
 
-@dataclass(frozen=True, slots=True)
-class HeldLock:
-    """A lock of Terraform's state, as the "Lock Info" of an error describes it."""
-
-    id: str
-    created: datetime
-
-    @classmethod
-    def find(cls, reason: Sequence[str]) -> Self | None:
-        text = "\n".join(reason)
-        identity = re.search(r"^ID: +(\S+)$", text, re.MULTILINE)
-        created = re.search(
-            r"^Created: +(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d).* UTC$", text, re.MULTILINE
-        )
-        if identity is None or created is None:
-            return None
-        return cls(identity[1], datetime.fromisoformat(created[1]).replace(tzinfo=UTC))
+def find_lock_id(reason: Sequence[str]) -> str | None:
+    """The id in the "Lock Info" of an error, which describes the lock that exists."""
+    return next((found[1] for line in reason if (found := _LOCK_ID.fullmatch(line))), None)
 
 
 def explain_failure(
@@ -110,7 +95,7 @@ def explain_failure(
     text = " ".join(reason)
     is_lock = LOCK_SUMMARY in text
     is_refused = _DENIED.search(text) or _EXPIRED.search(text)
-    if is_lock and not is_refused and (_TAKEN.search(text) or HeldLock.find(reason)):
+    if is_lock and not is_refused and (_TAKEN.search(text) or find_lock_id(reason)):
         return _locked(reason, is_remote=is_remote)
     cause = "Fix the cause"
     if _EXPIRED.search(text):
@@ -141,7 +126,7 @@ def _locked(reason: Sequence[str], *, is_remote: bool) -> LockedError:
     if is_remote:
         resolution += (
             " If you are sure that it is dead, pass --break-lock to a command that changes the "
-            "nodes, such as `rollout`: it removes this lock too."
+            "zone, such as `rollout`: that removes this lock too."
         )
     # Terraform's closing paragraph advises -lock=false, which onebaton does not have.
     advice = (n for n, line in enumerate(reason) if "acquires a state lock to protect" in line)

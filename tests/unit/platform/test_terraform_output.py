@@ -1,7 +1,6 @@
 """Terraform's progress, and the errors that its failures become."""
 
 import json
-from datetime import UTC, datetime
 
 import pytest
 
@@ -67,9 +66,7 @@ def test_a_lock_says_whose_it_is_and_how_it_ends(is_remote: bool):
     assert isinstance(error, LockedError)
     assert "Who:       root@lab" in error.details
     assert ("--break-lock" in error.resolution) == is_remote
-    created = datetime(2026, 1, 1, 10, tzinfo=UTC)
-    held = output.HeldLock("9db590f1-b6fe-c5f2-2678-8804f089deba", created)
-    assert output.HeldLock.find(error.details) == held
+    assert output.find_lock_id(error.details) == "9db590f1-b6fe-c5f2-2678-8804f089deba"
 
 
 @pytest.mark.parametrize(
