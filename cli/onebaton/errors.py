@@ -5,11 +5,19 @@ message and an exit status.
 """
 
 import errno
+import re
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from enum import IntEnum
 from pathlib import Path
 from typing import ClassVar
+
+#: A URL up to its password, and the password. Digits before a slash are a port.
+_URL_PASSWORD = re.compile(r"""(://[^/\s:\[]*:)(?!\d+[/"',])\S*(?=@)""")
+
+
+def hide_url_passwords(text: str) -> str:
+    return _URL_PASSWORD.sub(r"\1***", text)
 
 
 class Status(IntEnum):
@@ -29,7 +37,7 @@ class Status(IntEnum):
 
 
 class OnebatonError(Exception):
-    """The base of all errors.
+    """The base of all errors. It hides the password of any URL, which a tool's output may hold.
 
     :param message: one sentence: what happened, to what.
     :param details: further lines, each a sentence of its own (never a secret).
@@ -47,10 +55,10 @@ class OnebatonError(Exception):
         resolution: str | None = None,
         losses: Sequence[str] = (),
     ) -> None:
-        super().__init__(message)
-        self.message = message
-        self.details = tuple(details)
-        self.resolution = resolution
+        self.message = hide_url_passwords(message)
+        super().__init__(self.message)
+        self.details = tuple(map(hide_url_passwords, details))
+        self.resolution = resolution and hide_url_passwords(resolution)
         self.losses = tuple(losses)
         #: The zone's state after the run that this error has ended.
         self.outcome = ""

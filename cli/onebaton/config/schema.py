@@ -41,6 +41,7 @@ from onebaton.config.types import (
     Package,
     Port,
     Region,
+    ResticPlace,
     Seconds,
     SecretSource,
     Section,
@@ -635,7 +636,7 @@ class KeepConfig(Section):
 class BackupConfig(Section):
     """Backups of the zone (`onebaton backup`), in a restic repository."""
 
-    repository: Text
+    repository: ResticPlace
     """The restic repository, outside the zone's machines: a directory,
     s3:https://HOST/BUCKET/PREFIX, sftp:USER@HOST:/DIRECTORY and others."""
     password: SecretSource

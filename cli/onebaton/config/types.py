@@ -99,9 +99,17 @@ def require_file(path: Path) -> None:
         raise ValueError(f"the file {path} cannot be read")
 
 
+def _encoded_password(value: str) -> str:
+    """Refuse a URL whose password would be read, and then shown, as a port or a path."""
+    login = re.search(r"://[^/:\[]*:(?!\d+/)(.*)@", value)
+    if login and re.search(r"[/?#\[\]\s]|%(?![0-9A-Fa-f]{2})", login[1]):
+        raise ValueError("must have its password percent-encoded, such as %2F for a slash")
+    return value
+
+
 def _repository_url(value: str, info: ValidationInfo) -> str:
     # The message does not repeat the value: it may hold a password.
-    parts = urlsplit(value)
+    parts = urlsplit(_encoded_password(value))
     if parts.scheme in {"http", "https"} and parts.hostname:
         return value
     directory = parts.path if parts.scheme == "file" else value
@@ -195,6 +203,7 @@ ExistingFile = Annotated[Path, BeforeValidator(_existing_file)]
 ExistingFolder = Annotated[Path, BeforeValidator(_existing_directory)]
 #: A URL, or a directory as an absolute path.
 RepositoryUrl = Annotated[Text, AfterValidator(_repository_url)]
+ResticPlace = Annotated[Text, AfterValidator(_encoded_password)]
 XmlRpcUrl = Annotated[str, AfterValidator(_xmlrpc_url)]
 ServiceUrl = Annotated[str, AfterValidator(_service_url)]
 #: ``s3://bucket/prefix`` without a trailing slash.

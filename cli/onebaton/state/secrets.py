@@ -17,7 +17,7 @@ from urllib.parse import quote
 from onebaton import process
 from onebaton.config.schema import SecretsConfig
 from onebaton.config.types import SecretSource
-from onebaton.errors import ConfigError, DeadlineError, UnavailableError
+from onebaton.errors import ConfigError, DeadlineError, UnavailableError, hide_url_passwords
 from onebaton.model.secret import Secret
 from onebaton.ports import Reporter
 
@@ -208,6 +208,7 @@ def hide(text: str, secrets: Iterable[Secret]) -> str:
     # The longest first: a shorter one may be a part of it.
     for form in sorted(forms - {""}, key=len, reverse=True):
         text = text.replace(form, HIDDEN)
+    text = hide_url_passwords(text)
     for pattern in _LOOKS_SECRET:
         text = pattern.sub(rf"\1{HIDDEN}", text)
     return text
