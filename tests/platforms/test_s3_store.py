@@ -10,6 +10,7 @@ import traceback
 from itertools import repeat
 
 import pytest
+from tests.cases import read_case
 from tests.contract.objectstore import (
     ACCESS_KEY,
     BUCKET,
@@ -159,15 +160,16 @@ def test_a_store_that_knows_no_conditions_is_told(objects, status):
     assert "conditional writes" in (refused.value.resolution or "")
 
 
-def test_from_the_second_time_on_nothing_is_written_to_try_conditions(objects):
+def test_from_the_second_time_on_the_test_of_conditions_writes_once(objects):
     proven(objects)
     again = store(objects)
     objects.client.put_bucket_versioning(
         Bucket=BUCKET, VersioningConfiguration={"Status": "Enabled"}
     )
     assert not again.create("first", b"")
+    assert not again.create("first", b"")
     versions = objects.client.list_object_versions(Bucket=BUCKET)["Versions"]
-    assert sum(entry["Key"].endswith(PROOF) for entry in versions) == 1
+    assert sum(entry["Key"].endswith(PROOF) for entry in versions) == 2
 
 
 @pytest.mark.parametrize("change", ["create", "replace"])
@@ -257,7 +259,51 @@ def test_the_lock_of_another_machine_is_broken_knowingly(objects):
         pass
 
 
+def matching(is_understood):
+    """A store that fails ``If-Match`` unless it understands the tag; it ends an endless loop."""
+    count = iter(range(200))
+
+    def fault(app, environ, start):
+        tag = environ.get("HTTP_IF_MATCH")
+        if next(count, None) is None:
+            return answers("400 Bad Request", "EndlessLoop")(app, environ, start)
+        if tag is not None and not is_understood(tag):
+            return answers("412 Precondition Failed", "PreconditionFailed")(app, environ, start)
+        return app(environ, start)
+
+    return repeat(fault)
+
+
+@pytest.mark.parametrize("quoted", [False, True], ids=["as Ceph", "strictly"])
+def test_a_lock_is_taken_over_whichever_form_of_a_tag_matches(objects, quoted):
+    there, reporter = store(objects), ListReporter()
+    there.write(lock.KEY, read_case("ceph-quoted-etag/lock.json").encode())
+    objects.faults = matching(lambda tag: tag.startswith('"') == quoted)
+    with hold(there, break_lock=True, reporter=reporter):
+        assert "runner-7" in reporter.warnings[0]
+    assert there.read(lock.KEY) is None
+
+
+def test_a_store_that_matches_no_tag_is_refused_before_the_lock(objects):
+    there = store(objects)
+    objects.faults = matching(lambda _: False)
+    with pytest.raises(RefusedError, match="rejects conditional writes that match"), hold(there):
+        pass
+    assert there.read(lock.KEY) is None
+
+
 # Bad weather
+
+
+def test_a_list_whose_pages_repeat_ends(objects):
+    def same_page(_app, _environ, start):
+        start("200 OK", [("Content-Type", "application/xml")])
+        more = "<IsTruncated>true</IsTruncated><NextContinuationToken>1</NextContinuationToken>"
+        return [f"<ListBucketResult>{more}</ListBucketResult>".encode()]
+
+    objects.faults = repeat(same_page, 20)
+    with pytest.raises(UnavailableError, match="repeats a page"):
+        list(store(objects).keys(""))
 
 
 @pytest.mark.parametrize("fault", [SLOW_DOWN, FAILED])
@@ -322,6 +368,7 @@ def test_a_closed_port_is_told(objects):
     with pytest.raises(UnavailableError, match="cannot be reached") as raised:
         there.read("a")
     assert "127.0.0.1:9" in said(raised.value)
+    assert "Connection refused" in said(raised.value)
 
 
 @pytest.mark.parametrize(

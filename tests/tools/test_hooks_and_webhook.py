@@ -131,8 +131,9 @@ def test_nobody_there_and_no_answer_are_warnings(serve):
     service.server.server_close()
     (warning,) = told(service.url, NOTICE).warnings
     assert "it cannot be reached (ConnectionError)" in warning
+    assert "Connection refused" in warning
     (warning,) = told(f"nonsense {TOKEN}", NOTICE).warnings
-    assert "it cannot be reached (InvalidURL)" in warning
+    assert "its URL is invalid (InvalidURL)" in warning
 
 
 def test_a_run_does_not_wait_for_it(serve):

@@ -17,10 +17,13 @@ import requests
 from debian.deb822 import Packages
 from debian.debian_support import Version
 
+from onebaton import https
 from onebaton.concurrency.parallel import within
 from onebaton.config.repository import RepositoryConfig
 from onebaton.errors import ConfigError, UnavailableError
 from onebaton.model.secret import Secret
+from onebaton.state.mounts import require_mounted
+from onebaton.util.certificates import advise_on_certificate
 
 #: To download one index; OpenNebula's are below 100 kB.
 DOWNLOAD_TIMEOUT_S = 60.0
@@ -39,6 +42,7 @@ _DAMAGED = (OSError, EOFError, zlib.error, lzma.LZMAError)
 #: nothing to do, and no older zone can be cut over.
 MIGRATORS = "opennebula-migration"
 _SHOWN_VERSIONS = 20
+_CHECK_NETWORK = "Check `image.repository.url` in cluster.yaml, DNS, the proxy and the firewall."
 
 
 class NoIndexError(ConfigError):
@@ -162,6 +166,8 @@ def select(repository: RepositoryConfig, names: Sequence[str], version: str) -> 
 
 def read_index(repository: RepositoryConfig) -> tuple[Package, ...]:
     """List all packages of a repository for this machine's architecture."""
+    if is_local(repository):
+        require_mounted(local_directory(repository))
     if is_local(repository) and not local_directory(repository).is_dir():
         raise NoIndexError(
             f"there is no package repository at {local_directory(repository)}",
@@ -259,7 +265,10 @@ def _download(repository: RepositoryConfig, path: str) -> bytes | None:
 
     def fetch() -> tuple[requests.Response, bytes]:
         timeouts = (CONNECT_TIMEOUT_S, DOWNLOAD_TIMEOUT_S)
-        with requests.get(f"{url}/{path}", timeout=timeouts, stream=True) as answer:
+        with (
+            https.open_session() as session,
+            session.get(f"{url}/{path}", timeout=timeouts, stream=True) as answer,
+        ):
             content = bytearray()
             for chunk in answer.iter_content(64 * 1024):
                 content += chunk
@@ -281,17 +290,26 @@ def _download(repository: RepositoryConfig, path: str) -> bytes | None:
                 details=[f"GET {public}/{path}", problem],
                 resolution="Name a file with USER:PASSWORD in `image.repository.login`.",
             )
+        remedy = "Check that server, and any proxy before it. Then run the same command again."
     except TimeoutError:
-        problem = f"timed out after {DOWNLOAD_TIMEOUT_S:g} s"
-    except requests.RequestException as error:
-        problem = f"{type(error).__name__}: {error}"
-    # Messages of requests may contain the address, and with it a password.
+        problem, remedy = f"timed out after {DOWNLOAD_TIMEOUT_S:g} s", _CHECK_NETWORK
+    except OSError as error:  # also those of requests
+        problem = f"{type(error).__name__}: {https.find_reason(error)}"
+        remedy = _advise(error, problem)
     raise UnavailableError(
         f"the package repository {public} is unavailable",
-        details=[f"GET {public}/{path}", problem.replace(url, "…")],
-        resolution="Check `image.repository.url` in cluster.yaml, DNS, proxy, firewall and "
-        "password.",
+        details=[f"GET {public}/{path}", problem.replace(url, public)],
+        resolution=remedy,
     )
+
+
+def _advise(error: OSError, problem: str) -> str:
+    if remedy := advise_on_certificate(problem, "REQUESTS_CA_BUNDLE"):
+        return remedy
+    if isinstance(error, requests.exceptions.ProxyError):
+        return "Check the proxy and its login, and the variables https_proxy and no_proxy."
+    is_network = isinstance(error, requests.ConnectionError | requests.Timeout)
+    return _CHECK_NETWORK if is_network else "Fix the reported error, then run the command again."
 
 
 def read_key(path: Path) -> tuple[str, bytes]:

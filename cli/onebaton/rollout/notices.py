@@ -6,11 +6,13 @@ import time
 from collections.abc import Callable, Collection
 from dataclasses import asdict, dataclass, field
 from typing import Self
+from urllib.parse import urlsplit
 
 from onebaton.concurrency.parallel import within
 from onebaton.config.schema import Event
 from onebaton.model.secret import Secret
 from onebaton.ports import Reporter
+from onebaton.util.certificates import advise_on_certificate
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,6 +79,8 @@ class Webhook:
     def _post(self, notice: Notice) -> str | None:
         import requests
 
+        from onebaton import https
+
         problem = None
         for attempt in range(self.attempts):
             if attempt:
@@ -85,11 +89,15 @@ class Webhook:
                 status = within(self.timeout_s, lambda: self._send(notice), name="webhook post")
             except (TimeoutError, requests.Timeout):
                 problem = f"no answer within {self.timeout_s:g} s"
-            except requests.RequestException as error:
-                # Only the type: the error's text may contain the secret address.
-                problem = f"it cannot be reached ({type(error).__name__})"
-            except ValueError:
-                return "its URL is invalid"
+            except ValueError as error:
+                # Only the type: the error's text has the secret address.
+                return f"its URL is invalid ({type(error).__name__})"
+            except OSError as error:  # also those of requests
+                host = urlsplit(self.url.reveal()).hostname or "…"
+                reason = https.find_reason(error).replace(host, "…")
+                if remedy := advise_on_certificate(reason, "REQUESTS_CA_BUNDLE"):
+                    return f"{reason}. {remedy}"
+                problem = f"it cannot be reached ({type(error).__name__}): {reason}"
             else:
                 if status < 300:
                     return None
@@ -99,14 +107,17 @@ class Webhook:
         return problem
 
     def _send(self, notice: Notice) -> int:
-        import requests
+        from onebaton import https
 
         # Redirects are not followed: they may lead to another service.
-        with requests.post(
-            self.url.reveal(),
-            json=asdict(notice),
-            timeout=self.timeout_s,
-            allow_redirects=False,
-            stream=True,
-        ) as answer:
+        with (
+            https.open_session() as session,
+            session.post(
+                self.url.reveal(),
+                json=asdict(notice),
+                timeout=self.timeout_s,
+                allow_redirects=False,
+                stream=True,
+            ) as answer,
+        ):
             return answer.status_code

@@ -1,10 +1,8 @@
 """Calls to AWS services, with a deadline per call and actionable errors.
 
-boto3 finds credentials in the environment, a profile or the instance role. Messages show an error's
-code but never its text, in which a service may echo the request.
+boto3 finds credentials in the environment, a profile or the instance role.
 """
 
-import re
 import threading
 import time
 from collections.abc import Callable, Collection, Mapping
@@ -12,7 +10,8 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar
 
 import boto3
-from botocore import exceptions as boto
+import botocore.httpsession
+import truststore
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 from botocore.parsers import ResponseParserError
@@ -22,7 +21,17 @@ from onebaton.concurrency.waiting import Pending
 from onebaton.config.aws import AwsConfig
 from onebaton.config.schema import S3Config, SecretsConfig
 from onebaton.config.types import bucket_and_prefix
-from onebaton.errors import ConfigError, DeadlineError, OnebatonError, UnavailableError
+from onebaton.errors import DeadlineError, OnebatonError, UnavailableError
+from onebaton.state.aws_faults import (
+    PLATFORM_MESSAGES,
+    S3_MESSAGES,
+    SECRET_MESSAGES,
+    FaultMessage,
+    code_of,
+    explain,
+    is_still_expired,
+    name_fault,
+)
 
 if TYPE_CHECKING:
     from mypy_boto3_ec2.client import EC2Client
@@ -32,241 +41,9 @@ if TYPE_CHECKING:
 C = TypeVar("C")
 T = TypeVar("T")
 
-_CODE = re.compile(r"[A-Za-z0-9_.:-]{1,80}")
-#: Suffixes of the codes for missing resources, e.g. ``InvalidAMIID.NotFound``.
-_MISSING = ("NotFound", "NoSuchEntity", "Malformed", ".Unavailable")
-_NO_CREDENTIALS: tuple[type[Exception], ...] = (
-    boto.NoCredentialsError,
-    boto.PartialCredentialsError,
-    boto.CredentialRetrievalError,
-    boto.TokenRetrievalError,
-    boto.ProfileNotFound,
-    boto.ConfigNotFound,
-    boto.ConfigParseError,
-    boto.InvalidConfigError,
-    boto.SSOError,
-    boto.MetadataRetrievalError,
-)
-#: Fault names by boto3's exceptions; the first match counts.
-_BY_LIBRARY: tuple[tuple[tuple[type[Exception], ...], str], ...] = (
-    (_NO_CREDENTIALS, "no keys"),
-    ((boto.NoRegionError, boto.InvalidRegionError, boto.UnknownRegionError), "no region"),
-    ((boto.SSLError,), "certificate"),
-    # An ordinary web server returns a page without the expected fields.
-    ((ResponseParserError, KeyError), "foreign"),
-)
-#: Fault names by service error code.
-_BY_CODE = {
-    "AccessDenied": "denied",
-    "AccessDeniedException": "denied",
-    "AllAccessDisabled": "denied",
-    "UnauthorizedOperation": "denied",
-    "AuthFailure": "keys",
-    "ExpiredToken": "keys",
-    "ExpiredTokenException": "keys",
-    "IncompleteSignature": "keys",
-    "InvalidAccessKeyId": "keys",
-    "InvalidClientTokenId": "keys",
-    "InvalidSignatureException": "keys",
-    "InvalidToken": "keys",
-    "MissingAuthenticationToken": "keys",
-    "RequestExpired": "keys",
-    "SignatureDoesNotMatch": "keys",
-    "UnrecognizedClientException": "keys",
-    "RequestTimeTooSkewed": "clock",
-    "RequestLimitExceeded": "busy",
-    "SlowDown": "busy",
-    "Throttling": "busy",
-    "ThrottlingException": "busy",
-    "DependencyViolation": "used",
-    "InvalidNetworkInterface.InUse": "used",
-    "InsufficientInstanceCapacity": "capacity",
-    "InstanceLimitExceeded": "limit",
-    "VcpuLimitExceeded": "limit",
-    "AuthorizationHeaderMalformed": "elsewhere",
-    "IllegalLocationConstraintException": "elsewhere",
-    "PermanentRedirect": "elsewhere",
-    "ConditionalRequestConflict": "contested",
-    "OperationAborted": "contested",
-    "InvalidEncryptionAlgorithmError": "lacking",
-    "NotImplemented": "lacking",
-    "NoSuchBucket": "no bucket",
-    "DecryptionFailure": "encryption",
-    "InvalidKeyId": "encryption",
-    "ResourceNotFoundException": "missing",
-    "InvalidParameterException": "unusable",
-    "InvalidRequestException": "unusable",
-    "ValidationException": "unusable",
-}
-#: Fault names by HTTP status, for unknown error codes.
-_BY_STATUS = {
-    301: "elsewhere",
-    # From MinIO without conditional writes, if a write's condition fails.
-    304: "lacking",
-    401: "denied",
-    403: "denied",
-    409: "contested",
-    429: "busy",
-    501: "lacking",
-    503: "busy",
-}
-
-
-@dataclass(frozen=True, slots=True)
-class FaultMessage:
-    """A fault's phrase after "cannot …: ", its remedy, and the error to raise."""
-
-    what: str
-    resolution: str
-    error: type[OnebatonError] = UnavailableError
-
-
-_THEN_RESUME = "then run the same command again to resume."
-
-
-def _common_messages(section: str, *, denied: str) -> dict[str, FaultMessage]:
-    """Messages for faults that all services share.
-
-    :param section: the service's section of cluster.yaml.
-    :param denied: the remedy for missing permissions.
-    """
-    return {
-        "denied": FaultMessage("access is denied", denied),
-        "keys": FaultMessage(
-            "the credentials are invalid or expired",
-            "Renew the credentials in the environment or the profile that AWS_PROFILE names.",
-        ),
-        "no keys": FaultMessage(
-            "the credentials are missing or cannot be loaded",
-            "Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY or AWS_PROFILE, or use an instance "
-            "role.",
-        ),
-        "certificate": FaultMessage(
-            "the service's certificate is not trusted",
-            "Set AWS_CA_BUNDLE to the file of its certificate authority.",
-        ),
-        "clock": FaultMessage(
-            "this machine's clock is wrong", "Set the clock, then run the same command again."
-        ),
-        "busy": FaultMessage("the service is overloaded", f"Wait a while, {_THEN_RESUME}"),
-        "broken": FaultMessage("the service failed", f"Wait or check its status, {_THEN_RESUME}"),
-        "unreached": FaultMessage(
-            "the service cannot be reached",
-            f"Check the service, the network, and {section}.endpoint_url and {section}.region in "
-            f"cluster.yaml, {_THEN_RESUME}",
-        ),
-        "no region": FaultMessage(
-            "the region is not known", f"Set {section}.region in cluster.yaml."
-        ),
-        "foreign": FaultMessage(
-            "the response is not from an AWS API",
-            f"Check {section}.endpoint_url in cluster.yaml.",
-        ),
-        "wrong": FaultMessage(
-            "the service rejected the request",
-            f"Check `{section}` in cluster.yaml; if it is correct, report a bug.",
-        ),
-    }
-
-
-#: Messages for EC2 and IAM.
-_PLATFORM_MESSAGES = {
-    **_common_messages(
-        "platform", denied="Grant the user or role the permissions listed in docs/aws.md."
-    ),
-    "missing": FaultMessage(
-        "something that cluster.yaml names does not exist",
-        "Correct the ids under `platform` in cluster.yaml, and its region.",
-    ),
-    "used": FaultMessage("it is still in use", f"Remove the dependent resources, {_THEN_RESUME}"),
-    "capacity": FaultMessage(
-        "there is no capacity for this instance type",
-        f"Choose another platform.instance_type or other subnets, or wait a while, {_THEN_RESUME}",
-    ),
-    "limit": FaultMessage(
-        "the account's limit is reached", f"Request a quota increase, {_THEN_RESUME}"
-    ),
-}
-_S3_MESSAGES = {
-    **_common_messages(
-        "s3",
-        denied="Grant the user or role s3:ListBucket on the bucket, and s3:GetObject, "
-        "s3:PutObject and s3:DeleteObject under the prefix (and use of the key, with "
-        "s3.encryption aws:kms). Seeds also need s3:ListBucketVersions and s3:DeleteObjectVersion.",
-    ),
-    "elsewhere": FaultMessage(
-        "the bucket is in another region", "Correct s3.region in cluster.yaml."
-    ),
-    "no bucket": FaultMessage(
-        "there is no such bucket",
-        "Create the bucket, ideally versioned, or correct `state` (and s3.endpoint_url) in "
-        "cluster.yaml.",
-    ),
-    "contested": FaultMessage(
-        "concurrent writes to the object keep conflicting",
-        "Check for other runs on this cluster, then run the same command again.",
-    ),
-    "lacking": FaultMessage(
-        "the store lacks a required feature",
-        "Use a store with conditional writes (AWS, current MinIO, Ceph). If it lacks server-side "
-        "encryption, set s3.encryption: bucket in cluster.yaml.",
-    ),
-    "encryption": FaultMessage(
-        "the encryption key cannot be used",
-        "Correct s3.kms_key_id in cluster.yaml, or enable the key.",
-    ),
-}
-#: Messages for SSM's Parameter Store and Secrets Manager.
-_SECRET_MESSAGES = {
-    **_common_messages(
-        "secrets",
-        denied="Grant the user or role ssm:GetParameter or secretsmanager:GetSecretValue on the "
-        "secret, and kms:Decrypt if it uses a customer managed key.",
-    ),
-    "encryption": FaultMessage(
-        "it cannot be decrypted",
-        "Enable the key that it was encrypted with, or allow kms:Decrypt.",
-    ),
-    "missing": FaultMessage(
-        "it does not exist",
-        "Correct the name, or the region: secrets.region in cluster.yaml.",
-        ConfigError,
-    ),
-    "unusable": FaultMessage(
-        "it cannot be read in its present form",
-        "Correct the name; a secret that is marked for deletion can be restored.",
-        ConfigError,
-    ),
-}
-
-
-def code_of(error: ClientError) -> str:
-    code = error.response.get("Error", {}).get("Code", "")
-    return code if _CODE.fullmatch(code) else "an unknown code"
-
-
-def status_of(error: ClientError) -> int:
-    return error.response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0)
-
-
-def retries_of(error: ClientError) -> int:
-    """How often boto3 had retried the request before this response."""
-    return error.response.get("ResponseMetadata", {}).get("RetryAttempts", 0)
-
-
-def _fault(error: Exception) -> str:
-    """Name the fault, which is a key of the messages above."""
-    if not isinstance(error, ClientError):
-        kinds = (name for kinds, name in _BY_LIBRARY if isinstance(error, kinds))
-        return next(kinds, "unreached")
-    code, status = code_of(error), status_of(error)
-    if code in _BY_CODE:
-        return _BY_CODE[code]
-    if code.startswith("KMS."):
-        return "encryption"
-    if code.endswith(_MISSING):
-        return "missing"
-    return _BY_STATUS.get(status) or ("broken" if status >= 500 else "wrong")
+# boto3 has no setting for its TLS context. This adds the system's certificate authorities to its
+# own and to those of AWS_CA_BUNDLE, also for the clients with which it fetches credentials.
+botocore.httpsession.SSLContext = truststore.SSLContext  # type: ignore[attr-defined] # not in its stubs
 
 
 def ignore_missing(work: Callable[[C], T]) -> Callable[[C], T | None]:
@@ -276,7 +53,7 @@ def ignore_missing(work: Callable[[C], T]) -> Callable[[C], T | None]:
         try:
             return work(client)
         except ClientError as error:
-            if _fault(error) != "missing":
+            if name_fault(error) != "missing":
                 raise
             return None
 
@@ -308,7 +85,7 @@ class Service(Generic[C]):
     name: str
     make: Callable[[], C]
     timeout_s: float
-    messages: Mapping[str, FaultMessage] = field(default_factory=_PLATFORM_MESSAGES.copy)
+    messages: Mapping[str, FaultMessage] = field(default_factory=PLATFORM_MESSAGES.copy)
     timeout_error: type[OnebatonError] = UnavailableError
 
     def __post_init__(self) -> None:
@@ -333,22 +110,15 @@ class Service(Generic[C]):
                 resolution=self.messages["unreached"].resolution,
             ) from None
         except (ClientError, BotoCoreError, ResponseParserError, KeyError) as error:
-            raise self._explain(error, verb) from None
+            raise explain(error, verb, self.name, self.messages) from None
+        except RuntimeError as error:
+            if not is_still_expired(error):
+                raise
+            raise explain(error, verb, self.name, self.messages) from None
 
     def unless_missing(self, verb: str, work: Callable[[C], T]) -> T | None:
         """Like :meth:`call`, but return ``None`` if the resource does not exist."""
         return self.call(verb, ignore_missing(work))
-
-    def _explain(self, error: Exception, verb: str) -> OnebatonError:
-        fault = self.messages.get(_fault(error), self.messages["wrong"])
-        detail = type(error).__name__
-        if isinstance(error, ClientError):
-            tries = retries_of(error) + 1
-            times = f", after {tries} attempts" if tries > 1 else ""
-            detail = f"it answered {code_of(error)} (HTTP status {status_of(error)}){times}"
-        return fault.error(
-            f"cannot {verb}: {fault.what}", details=[self.name, detail], resolution=fault.resolution
-        )
 
     def _client(self) -> C:
         with self._client_lock:
@@ -399,7 +169,7 @@ def secret_service(kind: Literal["ssm", "secretsmanager"], settings: SecretsConf
         settings,
         settings.timeout_s,
         USUAL,
-        messages=_SECRET_MESSAGES,
+        messages=SECRET_MESSAGES,
         timeout_error=DeadlineError,
     )
 
@@ -436,7 +206,7 @@ class S3Service:
             f"bucket {self.bucket} at {config.endpoint_url or 'AWS'}",
             self._make,
             timeout_s=config.timeout_s,
-            messages=_S3_MESSAGES,
+            messages=S3_MESSAGES,
         )
 
     def call(self, verb: str, key: str, work: "Callable[[S3Client], T]") -> T:

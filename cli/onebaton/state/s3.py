@@ -1,7 +1,8 @@
 """Keeps the state in an S3-compatible bucket, and downloads single objects.
 
 ``create`` and ``replace`` are conditional writes (``If-None-Match: *``, ``If-Match``). A store that
-ignored them would let two runs hold the lock, so it is tested before the first such write.
+ignored them would let two runs hold the lock, and one that never matched a tag would keep a dead
+run's lock for ever. So the store is tested before the first such write.
 """
 
 import os
@@ -21,8 +22,9 @@ from botocore.exceptions import (
 )
 
 from onebaton.config.schema import S3Config
-from onebaton.errors import RefusedError, UsageError
-from onebaton.state.aws_session import USUAL, RetryPolicy, S3Service, code_of, retries_of, status_of
+from onebaton.errors import RefusedError, UnavailableError, UsageError
+from onebaton.state.aws_faults import code_of, retries_of, status_of
+from onebaton.state.aws_session import USUAL, RetryPolicy, S3Service
 from onebaton.state.store import is_key, require_key
 
 if TYPE_CHECKING:
@@ -35,18 +37,26 @@ TEST_OBJECT_TEXT = (
     b"Whether this store heeds conditional writes is tried here; it may be removed.\n"
 )
 #: An entity tag that no object has.
-NO_TAG = '"no such object"'
+NO_TAG = "0123456789abcdef" * 2
+#: How ``If-Match`` may name a tag. Some releases of Ceph's gateway match it only without quotes.
+TAG_FORMS = ('"{}"', "{}")
+#: Another run's test of the store may change the test object's tag during ours.
+MATCH_ATTEMPTS = 3
 #: Name of the metadata that holds a random value for each write.
 WRITER = "onebaton-write"
 #: Pauses before retries: concurrent writes of a key get 409 (AWS documentation of PutObject).
 CONFLICT_PAUSES_S = (0.05, 0.2, 0.5, 1.0, 2.0)
+_OTHER_STORE = (
+    "Use a store with conditional writes (AWS, current MinIO, Ceph or SeaweedFS), or a directory "
+    "as `state`."
+)
 
 
 class S3Store:
     """Implements :class:`~onebaton.ports.Store` on ``s3://bucket/prefix``, with an object per key.
 
     Every method raises UnavailableError if the service fails. ``create`` and ``replace`` raise
-    RefusedError if the store ignores the conditions of writes.
+    RefusedError if the store does not honour the conditions of writes.
     """
 
     def __init__(self, place: str, config: S3Config, *, retries: RetryPolicy = USUAL) -> None:
@@ -54,7 +64,8 @@ class S3Store:
         self._bucket = self._service.bucket
         self._prefix = self._service.prefix
         self._test_lock = threading.Lock()
-        self._is_tested = False
+        #: The form of a tag that the store matches; empty until it is tested.
+        self._tag_form = ""
 
     def read(self, key: str) -> bytes | None:
         found = self._service.call("read", key, partial(self._get, self._name(key)))
@@ -76,7 +87,7 @@ class S3Store:
         found = self._service.call("read", key, partial(self._get, request["Key"]))
         if found is None or found[0] != expected:
             return False
-        request["IfMatch"] = found[1]
+        request["IfMatch"] = self._tag_form.format(found[1])
         return self._service.call("write", key, partial(_put, request))
 
     def delete(self, key: str) -> None:
@@ -96,7 +107,14 @@ class S3Store:
             return page["NextContinuationToken"] if page["IsTruncated"] else None
 
         # Each page has its own deadline, because a long journal has many pages.
+        tokens: set[str] = set()
         while (token := self._service.call("list", prefix, read_page)) is not None:
+            if token in tokens:
+                raise UnavailableError(
+                    f"cannot list {self._service.place}/{prefix}: the store repeats a page",
+                    resolution="Check the store, and any cache before it.",
+                )
+            tokens.add(token)
             request["ContinuationToken"] = token
         # A console's directory markers and the test object are no keys.
         yield from sorted(filter(is_key, found))
@@ -119,13 +137,13 @@ class S3Store:
         return request
 
     def _get(self, name: str, client: "S3Client") -> tuple[bytes, str] | None:
-        """Return an object's content and entity tag; ``None`` if there is no such object."""
+        """Return an object's content and unquoted entity tag; ``None`` if it does not exist."""
         tries = self._service.retries.attempts
         while True:
             tries -= 1
             try:
                 answer = client.get_object(Bucket=self._bucket, Key=name)
-                return answer["Body"].read(), answer["ETag"]
+                return answer["Body"].read(), answer["ETag"].strip('"')
             except ClientError as error:
                 if code_of(error) == "NoSuchKey":
                     return None
@@ -136,33 +154,48 @@ class S3Store:
                     raise
 
     def _require_conditional_writes(self) -> None:
-        """Test once that the store honours conditional writes.
-
-        The test object stays, so later tests write nothing: a versioned bucket keeps every write.
-        """
+        """Test once that the store honours conditional writes. The test object stays."""
         with self._test_lock:
-            if self._is_tested:
+            if self._tag_form:
                 return
-            ignored = self._service.call("write", PROOF, self._ignored)
-            if ignored:
+            wrote_over = self._service.call("write", PROOF, self._creates_twice)
+            form = self._service.call("write", PROOF, self._find_tag_form)
+            if form is None:
+                raise RefusedError(
+                    f"the store of {self._service.place} rejects conditional writes that match",
+                    details=["If-Match fails for an object's own tag, with and without quotes"],
+                    resolution=f"The lock of a dead run could not be taken over. {_OTHER_STORE}",
+                )
+            mismatched = partial(self._write_test_object, "IfMatch", form.format(NO_TAG))
+            found = {
+                "If-None-Match": wrote_over,
+                "If-Match": self._service.call("write", PROOF, mismatched),
+            }
+            if ignored := [header for header, is_ignored in found.items() if is_ignored]:
                 raise RefusedError(
                     f"the store of {self._service.place} ignores conditional writes",
                     details=[f"it overwrote an object despite {' and '.join(ignored)}"],
-                    resolution="Two runs could hold the lock at the same time. Use a store with "
-                    "conditional writes (AWS, current MinIO, Ceph), or a directory as `state`.",
+                    resolution=f"Two runs could hold the lock at the same time. {_OTHER_STORE}",
                 )
-            self._is_tested = True
+            self._tag_form = form
 
-    def _ignored(self, client: "S3Client") -> tuple[str, ...]:
-        def written(header: Literal["IfNoneMatch", "IfMatch"], tag: str) -> bool:
-            request = self._request(self._prefix + PROOF, TEST_OBJECT_TEXT)
-            request[header] = tag
-            return _put(request, client)
-
+    def _creates_twice(self, client: "S3Client") -> bool:
         # If the object does not exist yet, the first write succeeds legitimately.
-        wrote_over = written("IfNoneMatch", "*") and written("IfNoneMatch", "*")
-        found = {"If-None-Match": wrote_over, "If-Match": written("IfMatch", NO_TAG)}
-        return tuple(header for header, ignored in found.items() if ignored)
+        return all(self._write_test_object("IfNoneMatch", "*", client) for _ in range(2))
+
+    def _find_tag_form(self, client: "S3Client") -> str | None:
+        for form in TAG_FORMS * MATCH_ATTEMPTS:
+            found = self._get(self._prefix + PROOF, client)
+            if found and self._write_test_object("IfMatch", form.format(found[1]), client):
+                return form
+        return None
+
+    def _write_test_object(
+        self, header: Literal["IfNoneMatch", "IfMatch"], tag: str, client: "S3Client"
+    ) -> bool:
+        request = self._request(self._prefix + PROOF, TEST_OBJECT_TEXT)
+        request[header] = tag
+        return _put(request, client)
 
 
 def _put(request: "PutObjectRequestTypeDef", client: "S3Client") -> bool:

@@ -17,6 +17,7 @@ from pydantic import ConfigDict, TypeAdapter, ValidationError
 
 from onebaton.errors import UnavailableError, UnreadableError
 from onebaton.ports import Store
+from onebaton.state.mounts import require_mounted
 
 #: One part of a key between slashes: never empty, hidden, ``.`` or ``..``.
 _PART = re.compile(r"[A-Za-z0-9_][A-Za-z0-9._%+-]*", re.ASCII)
@@ -40,6 +41,7 @@ class DirectoryStore:
     """Implements :class:`~onebaton.ports.Store` with one file per key; raises UnavailableError."""
 
     def __init__(self, root: Path) -> None:
+        require_mounted(root)
         self._root = root
 
     def read(self, key: str) -> bytes | None:

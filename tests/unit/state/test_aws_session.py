@@ -3,12 +3,20 @@
 import threading
 
 import pytest
-from botocore.exceptions import ClientError, EndpointConnectionError, NoCredentialsError
+from botocore.exceptions import (
+    ClientError,
+    EndpointConnectionError,
+    NoCredentialsError,
+    ParamValidationError,
+    ProxyConnectionError,
+    UnauthorizedSSOTokenError,
+)
 
 from onebaton.errors import UnavailableError
 from onebaton.state.aws_session import Service
 
-SAID = "you sent AKIAKEY and s3cret"
+REASON = "It is forbidden by a policy."
+SAID = f"{REASON} AWS4-HMAC-SHA256 Credential=AKIAKEY/s3, Signature=s3cret"
 
 
 class Client:
@@ -47,6 +55,7 @@ def failing(error: Exception):
     [
         ("UnauthorizedOperation", 403, "access is denied"),
         ("AuthFailure", 401, "invalid or expired"),
+        ("ExpiredToken", 400, "session has expired"),
         ("RequestLimitExceeded", 503, "overloaded"),
         ("InsufficientInstanceCapacity", 500, "no capacity"),
         ("VcpuLimitExceeded", 400, "limit is reached"),
@@ -57,7 +66,7 @@ def failing(error: Exception):
         ("NotImplemented", 501, "rejected the request"),
     ],
 )
-def test_an_answer_is_reported_by_its_code_and_never_by_its_text(code, status, words):
+def test_an_answer_is_reported_with_its_reason_and_without_the_request(code, status, words):
     with pytest.raises(UnavailableError) as caught:
         service().call("list the nodes", failing(answer(code, status, tries=3)))
     error = caught.value
@@ -65,7 +74,7 @@ def test_an_answer_is_reported_by_its_code_and_never_by_its_text(code, status, w
     assert words in error.message
     assert f"it answered {code} (HTTP status {status}), after 3 attempts" in error.details
     assert error.resolution
-    assert SAID not in f"{error.message}{error.details}{error.resolution}"
+    assert error.details[-1] == REASON
 
 
 @pytest.mark.parametrize(
@@ -73,12 +82,17 @@ def test_an_answer_is_reported_by_its_code_and_never_by_its_text(code, status, w
     [
         (NoCredentialsError(), "credentials are missing"),
         (EndpointConnectionError(endpoint_url="https://x"), "cannot be reached"),
+        (ProxyConnectionError(proxy_url="http://me:pw@proxy"), "the proxy"),
+        (UnauthorizedSSOTokenError(), "session has expired"),
+        (RuntimeError("the refreshed credentials are still expired."), "session has expired"),
+        (ParamValidationError(report="a name is too long"), "the call failed"),
     ],
 )
 def test_what_the_library_finds_is_reported_without_a_word_of_s3(error, words):
     with pytest.raises(UnavailableError, match=words) as caught:
         service().call("list the nodes", failing(error))
     assert "s3" not in f"{caught.value.details}{caught.value.resolution}".lower()
+    assert caught.value.details[-1] == str(error).replace("me:pw", "***").replace("\n", " ")
 
 
 def test_a_call_ends_at_its_deadline():
