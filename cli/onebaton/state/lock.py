@@ -27,6 +27,8 @@ KEY = "lock.json"
 #: A younger lock is never broken. If two people both broke a dead run's lock, the second would end
 #: the first one's run in the middle of a step.
 YOUNG_S = 60.0
+#: How often a lock is written. In a working store, an attempt fails only if another run was faster.
+ATTEMPTS = 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,7 +94,9 @@ def held(
     """
     me = this_process(command, clock.now())
     content = json.dumps(asdict(me)).encode()
-    while not store.create(KEY, content):
+    for _ in range(ATTEMPTS):
+        if store.create(KEY, content):
+            break
         found = store.read(KEY)
         if found is None:
             continue  # released between the two calls
@@ -102,6 +106,13 @@ def held(
         if store.replace(KEY, found, content):
             reporter.warn(f"took over the lock of {other}")
             break
+    else:
+        raise UnavailableError(
+            f"the lock {KEY} under `state` cannot be taken",
+            details=[f"the store rejected {ATTEMPTS} attempts, but shows no run that holds it"],
+            resolution="Run the same command again. If that fails too, check the store's "
+            "conditional writes, and any cache before it.",
+        )
     try:
         yield Lock(store, content, me)
     except BaseException:

@@ -20,7 +20,14 @@ from onebaton.errors import LockedError, OnebatonError, UnavailableError
 from onebaton.model.node import SshTarget, machine_of
 from onebaton.model.world import World
 from onebaton.ports import Clock, LockFiles, Reporter
-from onebaton.state.lock import Lock, Owner, explain_broken, is_provably_dead, require_takeable
+from onebaton.state.lock import (
+    ATTEMPTS,
+    Lock,
+    Owner,
+    explain_broken,
+    is_provably_dead,
+    require_takeable,
+)
 from onebaton.state.store import read_json
 
 #: Below /run, no backup, seed or image includes it, and a full disk does not prevent it.
@@ -156,18 +163,26 @@ class ZoneLock:
             self._require_no_rival(found)
             # In one order: of two runs that start together, the first machine admits one.
             for host in sorted(found, key=lambda host: host.address):
-                while host in found and found[host] != self._written.get(host):
-                    content = self._written[host] = self._encode(self.in_state.owner)
-                    try:
-                        found[host] = self.files.replace(host, found[host], content)
-                    except OnebatonError as error:
-                        self.reporter.warn(f"{host.name} was not locked: {error.summary}")
-                        self._errors[host] = error
-                        del found[host]
-                    self._require_no_rival(found)
+                self._write(host, found)
             if found:
                 self.hosts, self._is_taken = [*found], True
             return bool(found)
+
+    def _write(self, host: SshTarget, found: dict[SshTarget, str]) -> None:
+        """Write this run's name on one machine, and update ``found``, or drop it on failure."""
+        attempts = 0
+        while host in found and found[host] != self._written.get(host):
+            attempts += 1
+            try:
+                if attempts > ATTEMPTS:
+                    raise UnavailableError(f"{FILE} differs after each of {ATTEMPTS} writes")
+                content = self._written[host] = self._encode(self.in_state.owner)
+                found[host] = self.files.replace(host, found[host], content)
+            except OnebatonError as error:
+                self.reporter.warn(f"{host.name} was not locked: {error.summary}")
+                self._errors[host] = error
+                del found[host]
+            self._require_no_rival(found)
 
     def _require_no_rival(self, found: Mapping[SshTarget, str]) -> None:
         """Raise LockedError if the files name another run, unless its lock may be taken over."""

@@ -5,14 +5,17 @@ import os
 import socket
 import subprocess
 import sys
+from unittest.mock import Mock
 
 import pytest
 from tests.fakes.clock import VirtualClock
 from tests.fakes.reporter import ListReporter
 
 from onebaton.errors import LockedError, UnavailableError, UnreadableError
+from onebaton.model.node import SshTarget
 from onebaton.state import lock
 from onebaton.state.store import DirectoryStore
+from onebaton.state.zone_lock import ZoneLock
 
 
 def hold(store, *, break_lock=False, reporter=None, at=lock.YOUNG_S):
@@ -43,6 +46,24 @@ def test_the_lock_is_free_again_after_an_error(tmp_path):
     with pytest.raises(ZeroDivisionError), hold(store):
         _ = 1 / 0
     assert store.read(lock.KEY) is None
+
+
+def test_a_store_that_rejects_every_write_is_not_tried_for_ever():
+    store = Mock(**{"create.side_effect": [False] * 100, "read.return_value": None})
+    with pytest.raises(UnavailableError, match="cannot be taken"), hold(store):
+        pass
+
+
+def test_a_machine_whose_lock_keeps_changing_is_not_tried_for_ever(tmp_path):
+    files, reporter = Mock(), ListReporter()
+    files.read.return_value = ""
+    files.replace.side_effect = [json.dumps({"ended": [str(n)]}) for n in range(100)]
+    with hold(DirectoryStore(tmp_path)) as in_state:
+        hosts = [SshTarget("n1", "127.0.0.1")]
+        zone = ZoneLock(in_state, files, lambda: hosts, VirtualClock(), reporter, patience_s=1)
+        with zone.held():
+            assert files.replace.call_count == lock.ATTEMPTS
+    assert "n1 was not locked" in reporter.warnings[0]
 
 
 def test_the_first_error_is_reported_where_the_lock_cannot_be_removed(tmp_path):

@@ -103,7 +103,8 @@ class S3Staging:
         removed = 0
         before: list[tuple[str, str]] = []
         while found := self.service.call("list", f"{SEED_PREFIX}/", self._first_page):
-            if found == before:
+            # Not by version: a store may answer each removal with a new delete marker.
+            if dict(found).keys() == dict(before).keys():
                 raise UnavailableError(
                     f"the objects in {self.place} cannot be deleted",
                     details=[f"{found[0][0]} is still there after it was removed"],
