@@ -1,5 +1,6 @@
 """Leftovers of killed runs, and the messages of scripts that fail or time out."""
 
+import contextlib
 import os
 import socket
 import subprocess
@@ -61,19 +62,20 @@ def test_the_factor_raises_the_deadlines_of_connections(tmp_path, given, connect
 
 def test_socket_directories_of_killed_runs_are_swept_and_nothing_else(tmp_path):
     long_ago = time.time() - ssh.LEFTOVER_S - 1
-    for name in ("ob-left", "ob-living", "ob-fresh", "other"):
+    own = ssh.SOCKETS_PREFIX
+    for name in (f"{own}left", f"{own}living", f"{own}fresh", "ob-of-another-job", "other"):
         (tmp_path / name).mkdir()
         (tmp_path / name / "a.log").touch()
-    (tmp_path / "ob-file").touch()
-    (tmp_path / "ob-link").symlink_to(tmp_path / "other")
-    with socket.socket(socket.AF_UNIX) as control:
-        control.bind(str(tmp_path / "ob-living" / "a"))
+    (tmp_path / f"{own}file").touch()
+    (tmp_path / f"{own}link").symlink_to(tmp_path / "other")
+    with socket.socket(socket.AF_UNIX) as control, contextlib.chdir(tmp_path):
+        control.bind(f"{own}living/a")
         for path in tmp_path.iterdir():
-            if path.name != "ob-fresh":
+            if path.name != f"{own}fresh":
                 os.utime(path, (long_ago, long_ago), follow_symlinks=False)
         ssh._sweep(tmp_path)
-    left = sorted(path.name for path in tmp_path.iterdir())
-    assert left == ["ob-file", "ob-fresh", "ob-link", "ob-living", "other"]
+    left = {path.name.removeprefix(own) for path in tmp_path.iterdir()}
+    assert left == {"file", "fresh", "link", "living", "ob-of-another-job", "other"}
     assert (tmp_path / "other" / "a.log").exists()
 
 

@@ -1,6 +1,7 @@
 """Collects and parses the answers of machines."""
 
 from collections.abc import Callable, Sequence
+from tarfile import TarError
 from typing import TypeVar
 
 from onebaton.concurrency.parallel import on_each
@@ -24,8 +25,9 @@ def parse_or_raise(place: str, read: Callable[[], T]) -> T:
     """The result of ``read``; StepFailedError if a machine's output is incomplete or malformed."""
     try:
         return read()
-    except (LookupError, ValueError) as error:
+    except (LookupError, ValueError, TarError) as error:
         raise StepFailedError(
             f"the output of {place} cannot be parsed: {error}",
-            resolution=f"Log in to {place} and check for a shell startup file that prints.",
+            resolution="Run the same command again. If the error stays, check that oneadmin's "
+            "shell startup files print nothing, also on the hypervisors.",
         ) from None

@@ -20,14 +20,15 @@ import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping
-from functools import partial
 from pathlib import Path
 from typing import IO, Self
 
 from onebaton import process, shell
 from onebaton.config.schema import SshConfig
-from onebaton.errors import DeadlineError, OnebatonError, RefusedError, UnavailableError
+from onebaton.errors import DeadlineError, OnebatonError
 from onebaton.model.node import SshTarget
+from onebaton.node.access.framing import Frame, ScriptPipe
+from onebaton.node.access.login_errors import CLOSED_EARLY, Login
 from onebaton.node.access.script_errors import explain_failure
 from onebaton.process import Completed, Pipe
 
@@ -39,7 +40,7 @@ NO_CONNECTION = 255
 PERSIST_S = 120
 #: Each run has a directory of control sockets here, with this prefix.
 SOCKETS = Path("/tmp")  # noqa: S108 - mkdtemp creates private directories
-SOCKETS_PREFIX = "ob-"
+SOCKETS_PREFIX = "onebaton-ssh-"
 #: Directories left by killed runs are removed after a day.
 LEFTOVER_S = 86400
 #: A dead connection is noticed after three of these.
@@ -114,32 +115,38 @@ class Ssh:
         Process lists show the script, here and on the host: secrets go through ``stdin`` only.
 
         :param scale: multiply ``timeout_s`` by the factor; not for a limit, such as the downtime's.
-        :raises UnavailableError: if there is no connection.
+        :raises UnavailableError: if there is no connection, or the login does not run the script.
         :raises RefusedError: if the machine presents a changed host key.
         :raises OnebatonError: from :func:`explain_failure`, if ``check`` and the script fails.
         :raises DeadlineError: if it runs for more than ``timeout_s`` seconds.
         """
         if scale:
             timeout_s *= self.deadline_factor
-        argv = self._argv(host, script, timeout_s)
+        frame, login = Frame(), self._login(host)
+        argv = self._argv(host, script, timeout_s, frame)
         try:
             done = process.run(
                 argv, stdin=stdin or b"", timeout_s=timeout_s, env=_LOCALE, check=False
             )
         except DeadlineError as error:
-            stderr, location = shell.locate_failure(script, "\n".join(error.details[:-1]))
+            output = frame.cut("\n".join(error.details[:-1]))
+            stderr, location = shell.locate_failure(script, output)
             if "read from master failed" in stderr:  # ssh lost the connection, and was reconnecting
-                raise self._unreachable(host, stderr) from None
+                raise login.explain_silence(stderr) from None
             raise DeadlineError(
                 f"{what} on {host.name} timed out after {timeout_s:g} s",
                 details=[*stderr.splitlines(), location],
                 resolution=f"Check what keeps {host.name} busy; if it is only slow, raise "
                 "timeout_factor. Then run the same command again.",
             ) from None
-        stderr, location = shell.locate_failure(script, done.stderr)
-        done = Completed(("ssh", self._target(host)), done.status, done.stdout, stderr, location)
+        stderr, location = shell.locate_failure(script, frame.cut(done.stderr))
+        has_begun, stdout = frame.begin in done.stdout, frame.cut(done.stdout)
+        done = Completed(("ssh", self._target(host)), done.status, stdout, stderr, location)
         if done.status == NO_CONNECTION:
-            raise self._unreachable(host, done.stderr)
+            # Once the script has begun, the error output is the script's, and proves no cause.
+            raise login.explain_silence(stderr) if has_begun else login.explain_connection(stderr)
+        if not has_begun:
+            raise login.explain_not_run(done)
         if check and done.status != 0:
             raise explain_failure(done, host, what)
         return done
@@ -152,10 +159,12 @@ class Ssh:
 
         ``timeout_s`` is not scaled: that of a stream follows from a setting, a limit or its size.
         """
-        with process.pipe(self._argv(host, script, timeout_s), stdin=stdin, env=_LOCALE) as pipe:
+        frame = Frame()
+        argv = self._argv(host, script, timeout_s, frame)
+        with process.pipe(argv, stdin=stdin, env=_LOCALE) as pipe:
             pipe.argv = ("ssh", self._target(host))
-            pipe.locate = partial(shell.locate_failure, script)
-            yield pipe
+            pipe.locate = lambda stderr: shell.locate_failure(script, frame.cut(stderr))
+            yield ScriptPipe(pipe, frame, self._login(host).explain_not_run)
 
     def attach(self, host: SshTarget, script: str) -> int:
         """Run a bash script with this process's streams, and its terminal if it has one."""
@@ -203,13 +212,29 @@ class Ssh:
                     *("sh", "-c", 'exec "$@" </dev/null >/dev/null 2>"$0"', str(log)),
                     *("ssh", *self._options(host), *master, self._target(host)),
                 ],
-                timeout_s=self._connect_s * 2 + 5 * self.deadline_factor,
+                timeout_s=self._login_s,
                 env=_LOCALE,
                 check=False,
                 what=f"connecting to {host.name}",
             )
             if done.status != 0:
-                raise self._unreachable(host, log.read_text(errors="replace"))
+                reason = log.read_text(errors="replace")
+                if CLOSED_EARLY.search(reason):
+                    reason = self._ask_why_closed(host) or reason
+                raise self._login(host).explain_connection(reason)
+
+    def _ask_why_closed(self, host: SshTarget) -> str:
+        """Connect without a master, because ControlPersist discards the errors of a proxy."""
+        argv = ["ssh", "-o", "ControlPath=none", *self._options(host), self._target(host), "true"]
+        with contextlib.suppress(DeadlineError):
+            done = process.run(argv, timeout_s=self._login_s, env=_LOCALE, check=False)
+            if done.status == NO_CONNECTION:
+                return done.stderr
+        return ""
+
+    @property
+    def _login_s(self) -> float:
+        return self._connect_s * 2 + 5 * self.deadline_factor
 
     def _learn_key(self, host: SshTarget) -> None:
         known = self._known_hosts.read_text() if self._known_hosts.exists() else ""
@@ -219,32 +244,11 @@ class Ssh:
             if key := self._host_key(host.identity):
                 file.write(f"{_alias(host)} {key}\n")
 
-    def _unreachable(self, host: SshTarget, stderr: str) -> OnebatonError:
-        reasons = [line.strip() for line in stderr.splitlines() if line.strip()]
-        if "HOST IDENTIFICATION HAS CHANGED" in stderr or "Host key verification" in stderr:
-            return RefusedError(
-                f"{host.name} ({host.address}) presents a changed ssh host key",
-                details=[
-                    f"its known key is in {self._known_hosts} under {_alias(host)}",
-                    *(line for line in reasons if "SHA256:" in line),
-                ],
-                resolution="Find out which machine answers at this address. If its key was really "
-                "changed, remove that line of the file and run the same command again.",
-            )
-        if any("Permission denied" in line for line in reasons):
-            return UnavailableError(
-                f"{host.name} ({host.address}) rejects the login over ssh",
-                details=reasons[-3:],
-                resolution=f"Put the public part of {self._config.key} into authorized_keys of "
-                f"{self._user(host)} there, or correct ssh.user and ssh.key.",
-            )
-        return UnavailableError(
-            f"{host.name} ({host.address}) does not answer over ssh",
-            details=reasons[-3:],
-            resolution="Check that the machine is running and reachable, then retry.",
-        )
+    def _login(self, host: SshTarget) -> Login:
+        key = self._config.key.expanduser()
+        return Login(host, self._user(host), key, self._known_hosts, _alias(host))
 
-    def _argv(self, host: SshTarget, script: str, timeout_s: float) -> list[str]:
+    def _argv(self, host: SshTarget, script: str, timeout_s: float, frame: Frame) -> list[str]:
         self._connect(host)
         # The script runs with the same low priority as this process, if that has one.
         words = [*_sudo(self._user(host)), "nice", "-n", f"{max(0, os.nice(0))}"]
@@ -257,12 +261,20 @@ class Ssh:
             "-euo",
             "pipefail",
             "-c",
-            f"{_PRELUDE} DEADLINE_FACTOR={factor}; {shell.TRACE}\n{script}",
+            f"{frame.print_begin}; {_PRELUDE} DEADLINE_FACTOR={factor}; {shell.TRACE}\n{script}",
         ]
         options = [*self._options(host), "-o", "ControlMaster=no"]
-        # A script's own status 255 would be taken for a failed connection.
-        ending = f"exit $(($? == {NO_CONNECTION} ? {NO_CONNECTION - 1} : $?))"
-        return ["ssh", *options, self._target(host), f"{shlex.join(words)}; {ending}"]
+        commands = (
+            # Before sudo, whose errors count.
+            f"{frame.print_begin} >&2",
+            shlex.join(words),
+            "code=$?",
+            # In a subshell, so that a closed pipe cannot end the login shell.
+            f"({frame.print_end} >&2; {frame.print_end})",
+            # A script's own status 255 would be taken for a failed connection.
+            f"exit $((code == {NO_CONNECTION} ? {NO_CONNECTION - 1} : code))",
+        )
+        return ["ssh", *options, self._target(host), "; ".join(commands)]
 
     def _options(self, host: SshTarget) -> list[str]:
         own = {"HostKeyAlias": _alias(host), "ControlPath": str(self._socket(host))}
