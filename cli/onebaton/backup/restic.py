@@ -7,6 +7,7 @@ backups are also readable without onebaton (docs/backups.md).
 import contextlib
 import json
 import os
+import re
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
@@ -16,11 +17,14 @@ from pathlib import Path
 from typing import IO, Any, Literal
 
 from onebaton import process
+from onebaton.backup import restic_errors
+from onebaton.backup.restic_errors import LOCKED, NoRepositoryError
 from onebaton.errors import StepFailedError, UnavailableError
 from onebaton.model.secret import Secret
 from onebaton.node.seeding.seed import mebibytes
 from onebaton.ports import Reporter
 from onebaton.process import Pipe, ProgramError
+from onebaton.state.mounts import require_mounted
 
 PACKAGE = "the Debian package restic"
 #: For a request that moves no contents.
@@ -29,8 +33,11 @@ SHORT_TIMEOUT_S = 120.0
 LONG_TIMEOUT_S = 6 * 3600.0
 #: Timeout and retry interval while another run locks the repository to prune or check it.
 LOCKED_S, PAUSE_S = 3600.0, 5.0
-#: restic's message for a locked repository.
-LOCKED = "already locked"
+#: The tag of each snapshot that onebaton stores: other jobs may use the same repository and host.
+MARK = "tool=onebaton"
+#: Snapshots from release 0.5 and before have no mark, but such a path, and such a tag.
+_UNMARKED_PATH = re.compile(r"/(database\.sql|files\.tar|log-\d+-\d+\.sql|disks-\w+\.(json|tar))")
+_UNMARKED_TAG = re.compile(r"backup=\d{8}T\d{6}")
 STORING = "storing a backup"
 CHUNK_BYTES = 1 << 20
 #: The last line of a dump by mariadb-dump.
@@ -76,21 +83,33 @@ class Restic:
     cache: Path
     reporter: Reporter
 
-    def prepare(self) -> None:
-        """Create the repository, unless there is one that the password opens."""
+    def prepare(self, recorded: str = "") -> None:
+        """Create the repository, if the store shows that there is none.
+
+        :param recorded: the name of a backup that was made. Then a missing repository is an error.
+        """
         try:
             self._query("cat", "config", what="opening the backup repository")
-        except UnavailableError:
-            # This is safe: restic never overwrites a repository that exists.
-            if self._try("init").status != 0:
-                raise
+        except NoRepositoryError as error:
+            if recorded:
+                raise UnavailableError(
+                    f"there is no backup repository at {self.place}, but the state records the "
+                    f"backup {recorded}",
+                    details=error.details,
+                    resolution="Mount its file system, or correct `backup.repository`. To start a "
+                    "new repository there instead, create it with `restic init` and the password "
+                    "of `backup.password`. Then run the same command again.",
+                ) from None
+            if ":" not in self.place:
+                require_mounted(Path(self.place))
+            with self._explained("creating the backup repository"):
+                self._run("init", what="creating the backup repository")
 
     def snapshots(self) -> tuple[Snapshot, ...]:
         """All files of this zone's backups, the oldest first."""
         output = self._query("snapshots", "--json", "--host", self.zone, what="listing the backups")
-        return tuple(
-            sorted(map(_read_snapshot, json.loads(output) or ()), key=lambda item: item.at)
-        )
+        own = filter(_is_ours, json.loads(output) or ())
+        return tuple(sorted(map(_read_snapshot, own), key=lambda item: item.at))
 
     def save(
         self, path: str, source: Source | bytes, *, at: float, tags: Mapping[str, str]
@@ -161,7 +180,7 @@ class Restic:
         moment = datetime.fromtimestamp(at, UTC).strftime("%Y-%m-%d %H:%M:%S")
         argv = self._argv(
             *("backup", "--quiet", "--stdin", "--stdin-filename", path.lstrip("/")),
-            *("--host", self.zone, "--time", moment, *args),
+            *("--host", self.zone, "--time", moment, f"--tag={MARK}", *args),
         )
         return process.pipe(argv, stdin=stdin, env=self._environment())
 
@@ -187,12 +206,16 @@ class Restic:
     def outdated(self, path: str, keep: Mapping[str, int]) -> frozenset[str]:
         """Ids of the snapshots of ``path`` that ``keep``, e.g. ``{"daily": 7}``, does not keep."""
         rules = [f"--keep-{name}={count}" for name, count in keep.items() if count]
+        own = [item for item in self.snapshots() if item.path == path]
+        if not own:
+            return frozenset()
+        # Selected by their tags, so that another job's file with this path displaces none of ours.
+        tags = {",".join(map("=".join, item.tags.items())) for item in own}
         output = self._query(
             *("forget", "--dry-run", "--json", "--group-by", "host", "--host", self.zone),
-            *("--path", path, *rules),
+            *("--path", path, *rules, *(f"--tag={words}" for words in sorted(tags))),
             what="choosing the backups to keep",
         )
-        # restic prints nothing if there is no such file.
         groups = json.loads(output.strip() or "null") or ()
         return frozenset(item["id"] for group in groups for item in group["remove"] or ())
 
@@ -255,26 +278,28 @@ class Restic:
 
     @contextlib.contextmanager
     def _explained(self, what: str) -> Iterator[None]:
-        """Turn restic's usual failures into actionable errors."""
+        """Explain a failure of restic, but not one of the program that supplies a dump."""
         try:
             yield
         except ProgramError as error:
-            output = error.completed.stderr
-            if "wrong password" in output:
-                raise UnavailableError(
-                    f"{what}: `backup.password` does not open the repository {self.place}",
-                    resolution="Set the password that the backups were created with.",
-                ) from None
-            if "unable to open config file" in output:
-                raise UnavailableError(
-                    f"{what}: there is no backup repository at {self.place}",
-                    details=error.details,
-                    resolution="Correct `backup.repository`, or run `onebaton backup` first.",
-                ) from None
-            raise
+            if not _is_restics(error):
+                raise
+            raise restic_errors.explain(error, what, self.place) from None
+
+
+def _is_restics(error: ProgramError) -> bool:
+    return Path(error.completed.argv[0]).name == "restic"
+
+
+def _is_ours(output: Mapping[str, Any]) -> bool:
+    tags, paths = output.get("tags") or (), output["paths"] or ()
+    if len(paths) != 1:
+        return False
+    has_name = any(map(_UNMARKED_TAG.fullmatch, tags))
+    return MARK in tags or (has_name and bool(_UNMARKED_PATH.fullmatch(paths[0])))
 
 
 def _read_snapshot(output: Mapping[str, Any]) -> Snapshot:
     tags = dict(tag.split("=", 1) for tag in output.get("tags") or () if "=" in tag)
-    (path,) = output["paths"] or ("",)
+    (path,) = output["paths"]
     return Snapshot(output["id"], datetime.fromisoformat(output["time"]).timestamp(), path, tags)

@@ -11,7 +11,13 @@ from onebaton.backup.disks import DiskStore
 from onebaton.backup.leader_disks import LeaderDisks
 from onebaton.backup.restic import Snapshot
 from onebaton.context import Context
-from onebaton.errors import RefusedError, StepFailedError, UnreadableError, UsageError
+from onebaton.errors import (
+    RefusedError,
+    StepFailedError,
+    UnreadableError,
+    UsageError,
+    hide_url_passwords,
+)
 from onebaton.model.world import World
 from onebaton.rollout.steps.step import leader_of
 from onebaton.views import BackupRow
@@ -24,14 +30,16 @@ def create_backup(context: Context, *, log_only: bool) -> BackupRow:
     os.nice(19)
     require_no_clone(context, "backups")
     restic, world, backup = context.backups, observe(context), None
-    restic.prepare()
+    noted = backups.latest(context.store).load()
+    restic.prepare(noted.name if noted else "")
     stored, settings = restic.snapshots(), context.backup_settings
     known = backups.read_backups(stored)
+    _warn_of_missing(context, noted, known)
     disks = _prepare_disks(context, world, stored, known) if settings.disks else None
     step_context = make_step_context(context)
     taker = BackupTaker(step_context, context.frontends, restic, settings.copy_mib_s, disks)
     if log_only and known:
-        noted, newest = backups.latest(context.store).load(), known[-1]
+        newest = known[-1]
         # Another run may have made the newest one just now.
         if noted is not None and "" < noted.own <= newest.name:
             backup = taker.add_log(world, newest)
@@ -49,6 +57,15 @@ def create_backup(context: Context, *, log_only: bool) -> BackupRow:
         # A restore must not destroy their machine.
         context.mover.record_owners(world.leader.host)
     return _describe(backup)
+
+
+def _warn_of_missing(context: Context, noted: LatestBackup | None, known: Sequence[Backup]) -> None:
+    """Another repository may lie in the mount point of a file system that is not mounted."""
+    if noted is not None and all(backup.name < noted.name for backup in known):
+        context.reporter.warn(
+            f"{hide_url_passwords(context.backups.place)} lacks the backup {noted.name}, which the "
+            "state records: unless this repository is new, check that the right one is mounted"
+        )
 
 
 def _prepare_disks(
@@ -108,6 +125,7 @@ def _list_disk_files(store: DiskStore, known: Sequence[Backup]) -> set[str]:
 def verify_backups(context: Context) -> str:
     snapshots = context.backups.snapshots()
     known, store = backups.read_backups(snapshots), DiskStore.of(context.backups, snapshots)
+    _warn_of_missing(context, backups.latest(context.store).load(), known)
     context.reporter.progress(f"reading {len(known)} backups")
     context.backups.check_all()
     for path in _list_disk_files(store, known):
