@@ -2,6 +2,7 @@
 
 import json
 from collections import Counter
+from unittest import mock
 
 import pytest
 from tests.fakes.desired import desired
@@ -12,13 +13,14 @@ from tests.fakes.simulated.tool import Tool, running_zone
 from tests.simulation.disk_users import digest_of, name_version
 from tests.simulation.playing_sequences import FAULTS, Sequence, play_sequence
 
-from onebaton.errors import DeadlineError, LockedError, RefusedError
+from onebaton.errors import DeadlineError, LockedError, RefusedError, UnavailableError
 from onebaton.localfiles.mover import Mover
 from onebaton.localfiles.removal import RemovalGuard
 from onebaton.localfiles.usage import Usage
 from onebaton.model.facts import ConfigChange
 from onebaton.node.oned_conf import ConfigSyntaxError
 from onebaton.rollout.steps.files import FileHandOver
+from onebaton.usecases import destroy
 
 
 @pytest.fixture
@@ -404,3 +406,13 @@ def test_destroy_spares_a_zone_that_runs_on_other_machines_too(tmp_path, monkeyp
     undeploy(zone.cluster, node)
     assert zone.run("destroy", "--yes") == 0, zone.err
     assert read_disks(zone.cluster) == {leader: {"12": "data"}}
+
+
+def test_destroy_gives_no_disk_up_because_such_a_zone_is_silent(tmp_path, monkeypatch, capsys):
+    zone = commands(tmp_path, running_zone(desired(3), own=False), monkeypatch, capsys)
+    assert zone.run("rollout", "--until", "provisioned") == 0, zone.err
+    nodes = [node.spec.name for node in zone.cluster.platform.nodes()]
+    undeploy(zone.cluster, nodes[0])
+    monkeypatch.setattr(destroy, "observe_once", mock.Mock(side_effect=UnavailableError("silent")))
+    zone.run("destroy", "--yes")
+    assert [*read_disks(zone.cluster).values()] == [{"12": "data"}]

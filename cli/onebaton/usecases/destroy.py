@@ -5,6 +5,7 @@ from onebaton.backup.restore import restore_note
 from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError
 from onebaton.model.cutover import CutoverState
+from onebaton.util.signals import as_one_step
 from onebaton.workflows.change.change import begin_change
 from onebaton.workflows.observation import observe_once
 
@@ -19,13 +20,15 @@ def destroy_zone(context: Context) -> str:
     names = ", ".join(node.spec.name for node in context.platform.nodes())
     if not _has_leftovers(context) and not names:
         return "there is nothing to destroy"
-    is_outlived = bool(names) and _has_other_servers(context)
+    if names:
+        _has_other_servers(context)  # so that a refusal precedes the question
     what = f"{names} and all that is on them" if names else "what is left of it"
     context.confirm(f"destroy zone {zone}: {what}", zone)
     with begin_change(context, "destroy"):
         nodes = context.platform.nodes()
-        context.removal.gives_up_all = not is_outlived
-        context.platform.apply([])
+        context.removal.gives_up_all = not (nodes and _has_other_servers(context))
+        with as_one_step(context.reporter.warn):
+            context.platform.apply([])
         context.mover.notes.forget()
         restore_note(context.store).forget()
         latest(context.store).forget()
@@ -42,7 +45,8 @@ def _has_other_servers(context: Context) -> bool:
     try:
         members = observe_once(context).members
     except OnebatonError:
-        return False
+        # Silence does not show that the zone has ended, so its last known servers count.
+        return any(not host.identity for host in context.notes.machines.load() or ())
     if not any(member.node is None and member.raft is not None for member in members):
         return False
     if listed := [member.host.name for member in members if member.node is not None]:
