@@ -210,9 +210,13 @@ case ${1:-} in
         [ -d "$TOOLS/mysql-server" ] || install_from_conda_forge mysql-server mysqld 8 ||
             log "MySQL 8 needs micromamba: its tests will fail"
         ;;
+    seaweedfs)
+        has weed || install_from_conda_forge seaweedfs weed ||
+            log "SeaweedFS needs micromamba: its tests will fail"
+        ;;
     clean) destroy_zones ;;
     *)
-        log "usage: setup.sh python [EXTRA] | lock | operator CONFIG [bake] | demo | tests | runners | mysql | clean"
+        log "usage: setup.sh python [EXTRA] | lock | operator CONFIG [bake] | demo | tests | runners | mysql | seaweedfs | clean"
         exit 2
         ;;
 esac

@@ -6,15 +6,15 @@ in this module, so that it imports nothing slow. Other libraries are imported wh
 
 import gc
 import importlib
-import io
 import os
-import signal
 import sys
 from collections.abc import Sequence
 from typing import NoReturn
 
 from onebaton import __version__
 from onebaton.errors import OnebatonError, Status, UsageError, explaining_disk_errors
+from onebaton.util.output import independent_of_readers
+from onebaton.util.signals import handle_signals
 
 #: By task, the first word of each command: its module in ``onebaton.commands``, and its help.
 GROUPS = {
@@ -79,21 +79,15 @@ ADMINISTRATION_TOOLS = ("/usr/local/sbin", "/usr/sbin", "/sbin")
 
 def run() -> NoReturn:
     """Entry point of the installed command."""
-    # SIGTERM and SIGHUP (a cancelled pipeline, a closed terminal) end a run as ^C does: every
-    # "finally" is carried out, so that no child process is left behind.
-    for sign in (signal.SIGTERM, signal.SIGHUP):
-        if signal.getsignal(sign) is not signal.SIG_IGN:  # as under nohup
-            signal.signal(sign, signal.default_int_handler)
+    handle_signals()
     # Plain `su` keeps the PATH of an ordinary user, but podman and mmdebstrap need root's tools.
     path = os.environ.get("PATH", os.defpath).split(os.pathsep)
     os.environ["PATH"] = os.pathsep.join(dict.fromkeys([*path, *ADMINISTRATION_TOOLS]))
-    # A locale such as de_DE.ISO-8859-1 has no arrows.
-    if isinstance(sys.stdout, io.TextIOWrapper):
-        sys.stdout.reconfigure(errors="backslashreplace")
     # Nearly all objects of a short command are made by imports, and stay to its end. Collecting
     # garbage among them, during the run and at exit, took a sixth of its time.
     gc.set_threshold(100_000)
-    status = main(sys.argv[1:])
+    with independent_of_readers():
+        status = main(sys.argv[1:])
     gc.freeze()
     sys.exit(status)
 
@@ -110,10 +104,6 @@ def main(argv: Sequence[str]) -> int:
         return error.status
     except KeyboardInterrupt:
         return _interrupted()
-    except BrokenPipeError:
-        # The reader of the output has ended (`| head`). Python would flush to it again at exit.
-        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
-        return Status.OK
     except Exception as error:  # noqa: BLE001 - the last place that can report it
         return _bug(error)
 

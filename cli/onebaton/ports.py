@@ -692,6 +692,12 @@ class AutoRestart(Protocol):
         :returns: whether it can ask the successor; if not, it will not start.
         """
 
+    def postponing(self, hosts: Sequence[SshTarget]) -> AbstractContextManager[None]:
+        """Tell these machines during the block that this run is alive.
+
+        An armed machine that no longer hears of it does not wait for the rest of ``after_s``.
+        """
+
     def cancel_auto_restart(self, host: SshTarget) -> None:
         """Undo :meth:`arm_auto_restart`: this server will not start by itself."""
 

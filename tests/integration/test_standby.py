@@ -14,6 +14,7 @@ from tests.integration.cutover_ports import CutoverPorts
 from tests.integration.frontend_lab import PASSWORD, Lab, endpoint, found_zone, front_ends, wait_for
 
 from onebaton.config.schema import DatabaseConfig
+from onebaton.cutover.nodes import auto_restart
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError, UnavailableError
 from onebaton.model.facts import PremigrationStage, Unknown
 from onebaton.model.node import SshTarget
@@ -360,6 +361,18 @@ def test_an_old_server_starts_again_where_the_new_one_was_not_released(lab, stan
     with pytest.raises(RefusedError, match="was aborted"):
         standby.promote(new, server=server(new))
     assert len(servers_listed(lab, new)) == 3
+    wait_for(lambda: lab.frontends.facts(old).holds_vip, "the old zone")
+
+
+def test_an_old_server_waits_only_while_it_hears_from_the_run(lab, standby, old, new, monkeypatch):
+    monkeypatch.setattr(auto_restart, "SILENT_S", RETURN_S)
+    monkeypatch.setattr(auto_restart, "ALIVE_EVERY_S", 0.2)
+    with standby.postponing([old]):
+        arm_auto_restart(standby, old, new, after_s=900)
+        lab.frontends.service.freeze(old, [], drain_s=0.05)
+        time.sleep(2 * RETURN_S)
+        assert not standby.is_abandoned(new)
+    wait_for(lambda: standby.is_abandoned(new), "the decision")
     wait_for(lambda: lab.frontends.facts(old).holds_vip, "the old zone")
 
 

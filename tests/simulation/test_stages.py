@@ -263,6 +263,19 @@ def test_the_wait_for_operations_can_be_stopped_and_cut_short() -> None:
     assert_done(cluster, goal)
 
 
+@pytest.mark.parametrize("kind", ["roll", "cut-over"])
+def test_a_run_that_was_asked_to_stop_begins_no_failover(kind: str) -> None:
+    goal, cluster, assert_done = staged_zone(kind)
+    tool = Tool(cluster, goal)
+    tool.before = lambda step: step.id.startswith(("hand-over", "cut-over")) and tool.stop.set()
+    with pytest.raises(InterruptedRunError, match="stopped before the failover"):
+        tool.roll()
+    cluster.clock.sleep(1000.0)
+    assert cluster.elections == []
+    Tool(cluster, goal).roll()
+    assert_done(cluster, goal)
+
+
 def test_a_cut_that_was_begun_waits_for_no_operation() -> None:
     goal, cluster, assert_done = staged_zone("cut-over")
 

@@ -16,6 +16,7 @@ from onebaton.errors import InterruptedRunError, OnebatonError, Status, UsageErr
 from onebaton.options import DEFAULT_CONFIG, SHARED_OPTIONS, Options
 from onebaton.report import console
 from onebaton.report.console import is_live
+from onebaton.util.output import has_no_reader
 
 if TYPE_CHECKING:
     from onebaton.report.tables import Shown
@@ -258,6 +259,8 @@ def _show(answer: Answer, given: _Invocation, printed: console.Transcript) -> No
 def print_lines(lines: Iterable[str]) -> None:
     for line in lines:
         console.show_line(line)
+        if has_no_reader():
+            return
 
 
 def plan_viewer(call: Call) -> "Callable[[Shown], None] | None":

@@ -54,7 +54,8 @@ class Cut:
             Phase.COPY_LOST: abort,
             Phase.STANDBY_LOST: abort,
         }
-        actions[phase]()
+        with self.ctx.cutover.auto_restart.postponing(self.old.hosts):
+            actions[phase]()
 
     def begin(self) -> None:
         with preparing(self.ctx, self.new.host):
@@ -73,6 +74,7 @@ class Cut:
                 self.method.prepare_election()
                 # Any of these may have stalled for long enough for another run to take the lock.
                 self.ctx.require_lock_now()
+                self.ctx.require_no_stop()
             except OnebatonError:
                 on_each(self.old.hosts, self.ctx.cutover.auto_restart.cancel_auto_restart)
                 raise

@@ -13,9 +13,9 @@ from onebaton.model.zone import Hypervisor
 from onebaton.ports import Hypervisors
 from onebaton.rollout.recorder import RunRecorder
 from onebaton.rollout.runner import Outcome
-from onebaton.rollout.signals import stop_on_signals
 from onebaton.rollout.steps.step import StepContext, leader_of
 from onebaton.util.plural import plural
+from onebaton.util.signals import stop_on_signals
 from onebaton.views import StepRow
 
 
@@ -65,7 +65,7 @@ def update_drivers(
         if not found:
             return "done", ()
         doubtful: list[Hypervisor] = []
-        with stop_on_signals(reporter) as stop:
+        with stop_on_signals(reporter.warn) as stop:
             for done in range(0, len(found), settings.wave):
                 if stop.is_set():
                     raise KeyboardInterrupt

@@ -76,11 +76,14 @@ class KeepWrites(Method):
                 files.require_little_left()
                 leader = switch.new.find_leader()
                 held.admit_followers()
-                limit_s = _arm(switch, is_serving=leader is not None)
+                armed, limit_s = _arm(switch, is_serving=leader is not None)
+                afterwards.enter_context(ctx.cutover.auto_restart.postponing(armed))
                 conversion.follow(leader or source, timeout_s=ctx.timeouts.catch_up_s)
                 recheck()
                 if ctx.cutover.auto_restart.is_abandoned(switch.old.source):
                     raise _explain_late(limit_s)
+                if leader is not None:
+                    ctx.require_no_stop()
                 switch.begin(self.kind, [*notes, *_describe_exempted(conversion)])
                 _transfer_last_writes(switch, conversion, files, leader, limit_s)
                 # A run that took the lock from this stalled one may have opened its own decision.
@@ -194,8 +197,8 @@ def _explain_late(limit_s: float) -> DeadlineError:
     )
 
 
-def _arm(switch: Switch, *, is_serving: bool) -> float:
-    """Arm the automatic restart, and return the time limit for the old leader's release.
+def _arm(switch: Switch, *, is_serving: bool) -> tuple[list[SshTarget], float]:
+    """Arm the automatic restart; return its machines, and the time limit for the release.
 
     A new generation that is down already is not started again.
     """
@@ -205,7 +208,7 @@ def _arm(switch: Switch, *, is_serving: bool) -> float:
         limit_s = min(limit_s, RELEASE_S * ctx.deadline_factor)
         outgoing = [*switch.new.list_unparked().values()]
     arm_auto_restart(ctx, old.source, outgoing=outgoing, incoming=old.hosts, after_s=limit_s)
-    return limit_s
+    return [*outgoing, *old.hosts], limit_s
 
 
 def _transfer_last_writes(

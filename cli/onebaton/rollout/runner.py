@@ -21,7 +21,15 @@ from onebaton.errors import (
     UnavailableError,
 )
 from onebaton.model.world import World
-from onebaton.rollout.events import EventStream, Observed, Planned, RunChanged, StepBegun, StepEnded
+from onebaton.rollout.events import (
+    Event,
+    EventStream,
+    Observed,
+    Planned,
+    RunChanged,
+    StepBegun,
+    StepEnded,
+)
 from onebaton.rollout.interim import InterimStep, NextAction, take_interim_steps
 from onebaton.rollout.numbers import StepNumbers
 from onebaton.rollout.plan import Plan
@@ -84,7 +92,9 @@ class Runner:
     numbers: StepNumbers | None = None
 
     def run(self, interim: Sequence[InterimStep] = ()) -> None:
-        """Take steps until nothing is left to do. An urgent step waits for no interim step.
+        """Take steps until nothing is left to do.
+
+        An urgent step waits for no interim step, and is taken even after a request to stop.
 
         :raises RefusedError: if the world changed, or a step is blocked.
         :raises InterruptedRunError: if the operator asked to stop.
@@ -95,7 +105,7 @@ class Runner:
             world, plan = self._plan_rest(state.previous if state.fatal is None else None)
             if state.fatal is not None and not plan.is_urgent:
                 raise state.fatal
-            if plan.steps and self.stop.is_set():
+            if plan.steps and self.stop.is_set() and not plan.is_urgent:
                 raise self._stop_before(plan.steps[0])
             with self._journalled("stopped between two steps; every step before is complete"):
                 if plan.steps and self._compare(plan.steps[0], world, state) > FRESH_S:
@@ -162,6 +172,13 @@ class Runner:
             resolution=f"To resume: {self.resume_command}",
         )
 
+    def _require_no_stop(self) -> None:
+        if self.stop.is_set():
+            raise InterruptedRunError(
+                "stopped before the failover; the same server leads",
+                resolution=f"To resume: {self.resume_command}",
+            )
+
     def _plan_rest(self, previous: Plan | None) -> tuple[World, Plan]:
         """Observe, and plan what is left of ``previous``; slow followers are waited for."""
         for attempt in itertools.count(1):
@@ -213,7 +230,11 @@ class Runner:
 
     def _take(self, step: Step, world: World, position: str) -> None:
         ctx = replace(
-            self.ctx, reporter=self.events, emit=self.events.emit, observe=self._observe_in_step
+            self.ctx,
+            reporter=self.events,
+            emit=self.events.emit,
+            observe=self._observe_in_step,
+            require_no_stop=self._require_no_stop,
         )
         started_at, begin = ctx.clock.now(), ctx.clock.monotonic()
         outcome: Outcome = "failed"
@@ -235,7 +256,9 @@ class Runner:
         finally:
             seconds = ctx.clock.monotonic() - begin
             row = StepRow(step.id, str(step), started_at, seconds, outcome, proved or "")
-            self.events.emit(StepEnded(row, position))
+            has_failed = outcome in ("failed", "interrupted")
+            emit = self._emit_despite_failure if has_failed else self.events.emit
+            emit(StepEnded(row, position))
 
     @contextlib.contextmanager
     def _journalled(self, stopped: str, step_id: str = "") -> Iterator[None]:
@@ -248,13 +271,23 @@ class Runner:
         except PostponedError:
             raise
         except OnebatonError as error:
-            self.events.emit(RunChanged("failed", step_id, text=error.message))
+            is_stop = isinstance(error, InterruptedRunError)
+            self._emit_despite_failure(
+                RunChanged("interrupted" if is_stop else "failed", step_id, text=error.message)
+            )
             raise
         except KeyboardInterrupt:
-            self.events.emit(RunChanged("interrupted", step_id))
+            self._emit_despite_failure(RunChanged("interrupted", step_id))
             raise InterruptedRunError(
                 stopped, resolution=f"To resume: {self.resume_command}"
             ) from None
+
+    def _emit_despite_failure(self, event: Event) -> None:
+        """The step's error must be the one that is shown, even if the state fails as well."""
+        try:
+            self.events.emit(event)
+        except OnebatonError as second:
+            self.events.warn(f"the step's end was not recorded: {second.message}")
 
     def _changed(self, previous: Plan, plan: Plan, world: World) -> RefusedError:
         expected, needed = (

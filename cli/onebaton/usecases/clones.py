@@ -21,6 +21,7 @@ from onebaton.model.node import ClonePhase, Node
 from onebaton.report.status import ClonesView, CloneView, clone_row
 from onebaton.usecases import cloning
 from onebaton.usecases.cloning import CloneRequest
+from onebaton.util.signals import as_one_step
 
 __all__ = ["CloneRequest"]
 
@@ -113,6 +114,7 @@ def _destroy_machines(context: Context, clone: Clone) -> None:
     with context.derive(clone=clone.name, version=None) as copy:
         copy.platform.check()
         with copy.hold_lock(f"clone destroy {clone.name}"):
-            copy.platform.apply([])
+            with as_one_step(context.reporter.warn):
+                copy.platform.apply([])
             context.reporter.note(f"the machines and the network of {clone.zone} are gone")
             copy.notes.forget_changes()

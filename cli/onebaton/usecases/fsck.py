@@ -7,6 +7,7 @@ from onebaton.errors import OnebatonError, RefusedError
 from onebaton.model.node import SshTarget
 from onebaton.node.migration.repair import by_subject, subject_of
 from onebaton.util.plural import plural
+from onebaton.util.signals import as_one_step
 from onebaton.workflows.change.locking import lock_zone
 from onebaton.workflows.observation import observe
 
@@ -20,7 +21,7 @@ def check_database(context: Context, *, repair: bool) -> tuple[list[str], bool]:
     if not repair:
         left = context.repairer.check(host)
         return [*_describe(context, left)] or ["fsck finds no error"], bool(left)
-    with lock_zone(context, "fsck"):
+    with lock_zone(context, "fsck"), as_one_step(context.reporter.warn):
         result = context.repairer.repair(host)
     lines = [*(f"repaired: {line}" for line in result.done), *_describe(context, result.left)]
     return lines or ["fsck finds no error"], bool(result.left)

@@ -6,7 +6,7 @@ unmigrated, stays visible in the rows.
 """
 
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from copy import deepcopy
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
@@ -353,6 +353,10 @@ class FakeStandBy:
             )
             self._safeguarded[old.name] = asked
         return is_trusted and asked is not None and asked.reachable and asked.ready
+
+    def postponing(self, _hosts: Sequence[SshTarget]) -> AbstractContextManager[None]:
+        """Simulated machines always wait for the whole time limit."""
+        return nullcontext()
 
     def cancel_auto_restart(self, old: SshTarget) -> None:
         with self._cluster.change(f"relieve {old.name}"):

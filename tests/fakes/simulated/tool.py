@@ -35,11 +35,11 @@ from onebaton.model.world import World
 from onebaton.options import HostRequest, Options
 from onebaton.rehearsal.rehearse import key_of, save_rehearsal
 from onebaton.report import kept
-from onebaton.rollout import signals
 from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.events import StepBegun
 from onebaton.rollout.steps.step import Step, StepContext
 from onebaton.state.lock import this_process
+from onebaton.util import signals
 from onebaton.views import ReportView
 from onebaton.workflows import observation
 from onebaton.workflows.change import change

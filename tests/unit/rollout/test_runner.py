@@ -9,7 +9,7 @@ import pytest
 from tests.fakes.clock import VirtualClock
 from tests.fakes.reporter import ListReporter
 
-from onebaton.errors import InterruptedRunError, RefusedError, StepFailedError
+from onebaton.errors import InterruptedRunError, RefusedError, StepFailedError, UnavailableError
 from onebaton.model.zone import Quorum
 from onebaton.rollout.events import EventStream, Observed, StepEnded
 from onebaton.rollout.interim import InterimStep, NextAction
@@ -90,6 +90,7 @@ class BareContext:
     reporter: object = None
     emit: object = None
     observe: object = None
+    require_no_stop: object = None
 
     def require_lock(self) -> None:
         """It is always held."""
@@ -201,6 +202,20 @@ def test_a_stop_request_is_honoured_between_two_steps(tmp_path):
     assert world.letters == ["b"]
     assert stopped.value.resolution == "To resume: onebaton rollout"
     assert events(tmp_path)[-1] == ("interrupted", "destroy:b")
+
+
+def test_a_steps_error_is_shown_although_the_journal_fails_too(tmp_path, monkeypatch):
+    world = Letters(["a"], failing={"a": StepFailedError("the session has expired")})
+    one, write = runner(tmp_path, world), journal.Journal.write
+
+    def fail_at_the_end(self, event, **more):
+        if event == "failed":
+            raise UnavailableError("S3 refuses the credentials")
+        write(self, event, **more)
+
+    monkeypatch.setattr(journal.Journal, "write", fail_at_the_end)
+    with pytest.raises(StepFailedError, match="the session has expired"):
+        one.run()
 
 
 def test_a_second_interrupt_stops_within_a_step(tmp_path):

@@ -1,12 +1,23 @@
 """Makes one generation serve again if the run dies; ``decision.sh`` decides which."""
 
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
+from functools import partial
 
 from onebaton import shell
+from onebaton.concurrency.parallel import repeating
+from onebaton.errors import OnebatonError
 from onebaton.model.node import SshTarget
 from onebaton.node.migration.new_nodes import NewNodes
 
 DECISION = shell.script("node/service/decision.sh")
+#: The run creates this file again and again, and an armed machine removes it.
+ALIVE = "/run/onebaton-alive"
+ALIVE_EVERY_S = 5.0
+#: After this long without that file, the run counts as dead. Acting too early is safe: the cut is
+#: then rolled back.
+SILENT_S = 30
 
 
 @dataclass(frozen=True)
@@ -33,6 +44,8 @@ class SshAutoRestart:
             "cutover/nodes/return.sh",
             address=address,
             after_s=f"{after_s:.0f}",
+            alive=ALIVE,
+            silent_s=SILENT_S,
             successor=successor.name,
             decide=f"{DECISION}decide given-up",
             if_released=start if is_incoming else ":",
@@ -43,6 +56,19 @@ class SshAutoRestart:
         )
         output = nodes.run(host, text, "arming the automatic restart", stdin=host_keys)
         return output.strip() == "answered"
+
+    @contextmanager
+    def postponing(self, hosts: Sequence[SshTarget]) -> Iterator[None]:
+        def postpone(host: SshTarget) -> bool:
+            with suppress(OnebatonError):
+                self.nodes.run(host, f"touch {ALIVE}", "postponing the automatic restart")
+            return True
+
+        # Each by itself, so that a silent machine does not delay the others.
+        with ExitStack() as each:
+            for host in hosts:
+                each.enter_context(repeating(partial(postpone, host), pause_s=ALIVE_EVERY_S))
+            yield
 
     def cancel_auto_restart(self, host: SshTarget) -> None:
         self.nodes.run(host, f"{DECISION}relieve", "cancelling the automatic restart")

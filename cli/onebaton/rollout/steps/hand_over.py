@@ -163,6 +163,7 @@ class HandOver(Step):
             )
             # The copies may have taken long enough for another run to take the lock.
             ctx.require_lock_now()
+            ctx.require_no_stop()
             ctx.frontends.service.cut_off_leader(host_of(world, self.from_server), drain_s=DRAIN_S)
             files.reveal()
 

@@ -73,6 +73,8 @@ class StepContext:
     :param removal_checks: the platform calls them when it has cleared a node for its destruction.
     :param require_lock: raises LockedError if another run took the lock of this one.
     :param require_lock_now: the same, without relying on an earlier check.
+    :param require_no_stop: raises InterruptedRunError if the run was asked to stop. Call it before
+        a downtime begins, because a cancelled job may be killed in the next seconds.
     :param watch: called between two polls of every wait; an exception ends the wait.
     """
 
@@ -92,6 +94,7 @@ class StepContext:
     removal_checks: list[Callable[[], None]]
     require_lock: Callable[[], None] = lambda: None
     require_lock_now: Callable[[], None] = lambda: None
+    require_no_stop: Callable[[], None] = lambda: None
     watch: Callable[[], None] = lambda: None
     emit: Callable[[Applying | Preparing | Timed], None] = lambda _event: None
     guard: OperationGuard = field(default_factory=OperationGuard)

@@ -29,10 +29,10 @@ from onebaton.rollout.plan import Plan
 from onebaton.rollout.probing import ServerProbe
 from onebaton.rollout.recorder import RunRecorder
 from onebaton.rollout.runner import Runner
-from onebaton.rollout.signals import StopRequests
 from onebaton.rollout.steps.step import StepContext
 from onebaton.state.journal import Journal
 from onebaton.state.zone_lock import ZoneLock
+from onebaton.util import signals
 from onebaton.views import ClosingNote, GapRow, ReportView
 from onebaton.workflows.change.deletions import DeletionWatch
 from onebaton.workflows.change.locking import LockCheckingGuard, lock_zone
@@ -64,7 +64,6 @@ class Change:
         #: The reports of the earlier runs of the same change.
         self.earlier: Sequence[ReportView] = ()
         self._probes: list[ServerProbe] = []
-        self._stops = StopRequests(context.reporter)
         self._is_reporting = False
         self.state_copy = StateCopy(context)
         self._run = context.run = Run(
@@ -198,7 +197,10 @@ class Change:
             deletions = DeletionWatch(context.notes.deletion)
             listeners = (self.recorder, forecast, deletions, self.state_copy, *listeners, self)
             events = EventStream(listeners, self._journal, context.reporter)
-            with self.reporting_failure(), self._stops.watch(inherits=inherits_stop) as stop:
+            with (
+                self.reporting_failure(),
+                signals.stop_on_signals(context.reporter.warn, inherits=inherits_stop) as stop,
+            ):
                 runner = Runner(
                     ctx, events, partial(observer, context), decide, stop, resume, self.numbers
                 )
@@ -229,11 +231,12 @@ class Change:
     def recover(self, world: World, origins: Collection[Origin] = (Origin.FORMER,)) -> None:
         """Recover interrupted operations in a run without steps."""
         ctx = self._make_locked_context()
-        with self.reporting_failure():
+        with self.reporting_failure(), signals.stop_on_signals(ctx.reporter.warn) as stop:
+            self._run.is_stopped = stop.is_set
             self._move_jobs(world)
             if self.context.driver_results.finish(world):
                 world = observe(self.context)
-            self.recovery.run(ctx, world, origins)
+            self.recovery.run(ctx, world, origins, is_stopped=stop.is_set)
 
     def _make_locked_context(self) -> StepContext:
         ctx, lock = make_step_context(self.context), self.lock

@@ -19,6 +19,7 @@ from onebaton.rollout.observed import parked
 from onebaton.rollout.steps.step import leader_of
 from onebaton.util.lists import name_some
 from onebaton.util.plural import plural
+from onebaton.util.signals import as_one_step
 from onebaton.views import StepRow
 from onebaton.workflows.change.change import Change
 from onebaton.workflows.recovery.recount import recount
@@ -184,7 +185,7 @@ class Equalizer:
         self.notes.append(f"the replaced versions are saved in {context.config.state}/{key}")
         self._repairs.update(difference.row for difference, _ in decisions)
         execute = partial(context.execute_sql, leader.server.endpoint)
-        with context.databases.open_log(leader.host) as log:
+        with as_one_step(context.reporter.warn), context.databases.open_log(leader.host) as log:
             self._settled |= RowWriter(log, execute, index, context.reporter).write(decisions)
         if cached := {one.row.table for one, _ in decisions}.intersection(_READ_AT_START):
             self.notes.append(

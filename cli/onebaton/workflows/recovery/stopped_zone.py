@@ -5,6 +5,7 @@ a step, a cut-over or an operator has masked stays down.
 """
 
 from collections.abc import Mapping, Sequence
+from functools import partial
 
 from onebaton.concurrency.parallel import on_each
 from onebaton.concurrency.waiting import Pending
@@ -13,6 +14,7 @@ from onebaton.errors import OnebatonError
 from onebaton.model.facts import FrontEndFacts
 from onebaton.model.node import SshTarget
 from onebaton.model.zone import majority
+from onebaton.util.signals import as_one_step
 from onebaton.views import StepRow
 from onebaton.workflows.change.change import Change, make_step_context
 from onebaton.workflows.observation import observe_once
@@ -30,7 +32,8 @@ def start_stopped_zone(change: Change) -> bool:
     change.lock.require()
     ctx.reporter.progress(f"starting {names}")
     service = ctx.frontends.service
-    answers = on_each(stopped, lambda host: service.start(host, timeout_s=ctx.timeouts.start_s))
+    with as_one_step(ctx.reporter.warn):
+        answers = on_each(stopped, partial(service.start, timeout_s=ctx.timeouts.start_s))
     for host, answer in answers.items():
         if isinstance(answer, OnebatonError):
             ctx.reporter.warn(f"{host.name} could not be started: {answer.summary}")

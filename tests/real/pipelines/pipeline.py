@@ -1,0 +1,147 @@
+"""The generated jobs on the lab's zone: the steps that plan and change it, without a forge."""
+
+import os
+import shutil
+import sys
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from itertools import pairwise
+from pathlib import Path
+
+from tests.e2e.running import Outcome, run, wait_until
+from tests.real.administrator import COMMAND_TIMEOUT_S, Administrator
+from tests.real.writers import Writers
+from tests.real.zone import TIMEOUT_S, Zone
+from tests.tools.pipelines.cancelling import JOBS, ON_MERGE, Job
+from tests.tools.pipelines.runner import git
+from tests.tools.pipelines.service import Service
+
+from onebaton.state.lock import YOUNG_S
+
+TOKEN, HEAD = "only-for-tests", "a" * 40
+#: The log's lines at the beginning of any step, and of the failover.
+A_STEP, FAILOVER = r"\[\d+/\d+\] ", r"\] (hand over from|cut over to) "
+#: A longer time without an acknowledged write is a pause.
+PAUSE_S = 1.0
+
+
+@dataclass
+class Pipeline:
+    """Each job after a kill runs on another runner: a new host name, and nothing in ``local``.
+
+    :ivar measured: a line for each job that was ended.
+    """
+
+    zone: Zone
+    administrator: Administrator
+    service: Service
+    local: Path
+    measured: list[str]
+    system: str = "github"
+    _runner: int = 1
+    _killed_job_began_at: float | None = None
+    _writers: Writers = field(init=False)
+
+    @contextmanager
+    def merged(self, system: str) -> Iterator[None]:
+        """Plan the configuration. During the block clients write, and then a job completes it."""
+        self.system, checkout = system, self.service.origin
+        argv = ["bash", f".{system}/onebaton/plan.sh"]
+        planned = run(argv, env=self._env, cwd=checkout, timeout_s=COMMAND_TIMEOUT_S)
+        self.administrator.record(argv, planned, status=0)
+        for name, content in (("json", (checkout / "plan.json").read_bytes()), ("commit", HEAD)):
+            key = ("refs/merge-requests/7/head", "onebaton-cluster-plan", f"plan.{name}")
+            self.service.files[key] = content.encode() if isinstance(content, str) else content
+        with Writers(self.zone.estate, vip_hz=5.0) as self._writers:
+            self._wait_for_writes()
+            yield
+            self.complete()
+            self._wait_for_writes()
+        self.zone.writes += self._writers.history
+
+    def complete(self, name: str = ON_MERGE) -> None:
+        with self._start(name) as job:
+            assert job.running.finish(timeout_s=COMMAND_TIMEOUT_S).status == 0
+
+    def interrupt(self, moment: str, *, kills: bool = False) -> Job:
+        """Start the next job, end it at this moment, and wait until the zone serves by itself."""
+        began_at, leader = time.monotonic(), self.zone.estate.leader()
+        with self._start(ON_MERGE) as job:
+            self._wait_for(moment, job, leader)
+            signalled_at = time.monotonic()
+            job.kill() if kills else job.cancel()
+            ended_s = time.monotonic() - signalled_at
+        self._wait_for_writes()
+        times = [signalled_at, *sorted(write.acknowledged for write in self._writers.history)]
+        later = [moment for moment in times if moment >= signalled_at]
+        ends = [end for start, end in pairwise(later) if end - start > PAUSE_S]
+        what = f"{self.system}, {'killed' if kills else 'cancelled'} {moment}"
+        end = f"{'killed' if job.killed_at else 'ended'} after {ended_s:.1f} s"
+        pause = f"writes again after {ends[-1] - signalled_at:.1f} s" if ends else "no pause"
+        self.measured.append(f"{what}: {end}; {pause}")
+        if job.killed_at is not None:
+            self._killed_job_began_at, self._runner = began_at, self._runner + 1
+            shutil.rmtree(self.local, ignore_errors=True)
+        return job
+
+    def _wait_for(self, moment: str, job: Job, leader: str) -> None:
+        if moment == "while nodes are created":
+            job.running.wait_for_line(A_STEP, timeout_s=TIMEOUT_S)
+            containers = self.zone.estate.containers
+            before = {*containers()}
+            wait_until("a new node", lambda: {*containers()} - before, timeout_s=TIMEOUT_S)
+        elif moment == "before the failover":
+            job.running.wait_for_line(FAILOVER, timeout_s=COMMAND_TIMEOUT_S)
+        elif moment == "during the failover":
+            oned = self._find_oned(leader)
+            job.running.wait_for_line(FAILOVER, timeout_s=COMMAND_TIMEOUT_S)
+            wait_until("the end of oned", lambda: not oned.exists(), interval_s=0.01)
+        else:
+            assert moment == "after the failover"
+            job.running.wait_for_line(A_STEP, timeout_s=TIMEOUT_S)
+
+    def _find_oned(self, address: str) -> Path:
+        """A file that exists as long as this server's process runs."""
+        pid = self.zone.estate.sh(address, "pgrep --oldest --exact oned")
+        return self.zone.estate.locate(address, f"/proc/{pid}/exe")
+
+    @contextmanager
+    def _start(self, name: str) -> Iterator[Job]:
+        breaks_lock = self._killed_job_began_at is not None
+        if breaks_lock:
+            # The killed job has taken its lock in its first seconds.
+            time.sleep(max(0.0, self._killed_job_began_at + YOUNG_S + 10 - time.monotonic()))
+            name, self._killed_job_began_at = "resume", None
+        rename = f'hostname runner-{self._runner} && exec "$@"'
+        prefix = ("unshare", "--uts", "sh", "-c", rename, "sh")
+        job = JOBS[self.system](
+            self.service.origin, name, self._env, breaks_lock=breaks_lock, prefix=prefix
+        )
+        try:
+            yield job
+        finally:
+            if job.running.process.poll() is None:
+                job.kill()
+            outcome: Outcome = job.running.finish()
+            self.administrator.record([self.system, "job", name], outcome, status=outcome.status)
+
+    @property
+    def _env(self) -> dict[str, str]:
+        return os.environ | {
+            "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
+            "ONEBATON_CONFIG": str(self.administrator.config),
+            "ONEBATON_ZONE": self.zone.estate.name,
+            "ONEBATON_GITLAB_TOKEN": TOKEN,
+            "RUN_URL": "https://ci.example.org/runs/5",
+            "CI_JOB_TOKEN": TOKEN,
+            "CI_API_V4_URL": self.service.url,
+            "CI_PROJECT_ID": "42",
+            "CI_COMMIT_SHA": git(self.service.origin, "rev-parse", "HEAD"),
+            "CI_COMMIT_BRANCH": "main",
+        }
+
+    def _wait_for_writes(self) -> None:
+        enough = self._writers.vip_writes + 10
+        wait_until("writes", lambda: self._writers.vip_writes >= enough, timeout_s=TIMEOUT_S)
