@@ -13,7 +13,11 @@ class _SystemTrust(HTTPAdapter):
 
     def build_connection_pool_key_attributes(self, *args: Any, **kwargs: Any) -> tuple[Any, Any]:  # noqa: ANN401 - passed through
         host, pool = super().build_connection_pool_key_attributes(*args, **kwargs)
-        return host, {**pool, "ssl_context": truststore.SSLContext(ssl.PROTOCOL_TLS_CLIENT)}
+        context = truststore.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        # As in urllib3's own context.
+        context.hostname_checks_common_name = False
+        context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+        return host, {**pool, "ssl_context": context}
 
 
 def open_session() -> requests.Session:

@@ -1,6 +1,9 @@
 """HTTPS servers with a private certificate authority. SSL_CERT_FILE stands for the system's."""
 
+import select
+import socket
 import ssl
+import subprocess
 import threading
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -8,7 +11,6 @@ from pathlib import Path
 
 import pytest
 from tests.contract.objectstore import give_keys
-from tests.fakes.certificates import issue
 from tests.tools.test_hooks_and_webhook import NOTICE, told
 
 from onebaton.config.repository import RepositoryConfig
@@ -32,13 +34,25 @@ class Anything(BaseHTTPRequestHandler):
     do_POST = do_GET  # noqa: N815 - the library's name
 
 
+class Proxy(BaseHTTPRequestHandler):
+    def do_CONNECT(self) -> None:
+        with socket.create_connection(("127.0.0.1", int(self.path.split(":")[1]))) as server:
+            self.send_response(200)
+            self.end_headers()
+            self.server.is_used = True
+            other = {server: self.connection, self.connection: server}
+            while part := (ready := select.select(other, [], [])[0][0]).recv(1 << 16):
+                other[ready].sendall(part)
+
+
 @pytest.fixture
 def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
     give_keys(monkeypatch, tmp_path)
     for name in ("SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE"):
         monkeypatch.delenv(name, raising=False)
-    for name, content in zip(("certificate", "key"), issue("localhost", 1), strict=True):
-        (tmp_path / name).write_bytes(content)
+    request = "req -x509 -nodes -newkey ed25519 -subj /CN=mirror -keyout key -out certificate"
+    argv = ["openssl", *request.split(), "-addext", "subjectAltName=DNS:localhost"]
+    subprocess.run(argv, cwd=tmp_path, check=True)
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(tmp_path / "certificate", tmp_path / "key")
     with ThreadingHTTPServer(("127.0.0.1", 0), Anything) as server:
@@ -77,6 +91,19 @@ def test_a_private_authority_is_trusted(host, tmp_path, monkeypatch, client, by)
     name = "SSL_CERT_FILE" if by == "the system" else VARIABLES[client]
     monkeypatch.setenv(name, str(tmp_path / "certificate"))
     assert ask(client, host) == ""
+
+
+@each_client
+def test_the_system_is_also_trusted_behind_a_proxy(host, tmp_path, monkeypatch, client):
+    with ThreadingHTTPServer(("127.0.0.1", 0), Proxy) as proxy:
+        threading.Thread(target=proxy.serve_forever, args=(0.02,), daemon=True).start()
+        for name in ("no_proxy", "NO_PROXY"):
+            monkeypatch.delenv(name, raising=False)
+        monkeypatch.setenv("https_proxy", f"http://127.0.0.1:{proxy.server_port}")
+        monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "certificate"))
+        text = ask(client, host)
+        proxy.shutdown()
+    assert (text, proxy.is_used) == ("", True)
 
 
 @each_client

@@ -5,7 +5,7 @@ from pydantic import TypeAdapter, ValidationError
 
 from onebaton.config.types import RepositoryUrl, ResticPlace
 from onebaton.errors import OnebatonError
-from onebaton.state.secrets import hide
+from onebaton.state.redaction import hide
 
 
 @pytest.mark.parametrize("login", ["ops:s3cret", "o@ps:s3@cret", "ops:s3/cret", ":s3cret"])

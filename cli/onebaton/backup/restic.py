@@ -292,7 +292,7 @@ def _is_restics(error: ProgramError) -> bool:
 
 
 def _is_ours(output: Mapping[str, Any]) -> bool:
-    tags, paths = output.get("tags") or (), output["paths"] or ()
+    tags, paths = output.get("tags") or (), output["paths"] or []
     if len(paths) != 1:
         return False
     has_name = any(map(_UNMARKED_TAG.fullmatch, tags))

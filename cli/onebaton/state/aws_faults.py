@@ -9,7 +9,7 @@ from botocore.exceptions import ClientError
 from botocore.parsers import ResponseParserError
 
 from onebaton.errors import ConfigError, OnebatonError, UnavailableError
-from onebaton.state.secrets import hide
+from onebaton.state.redaction import hide
 from onebaton.util.certificates import advise_on_certificate
 
 #: Maximum length of a service's text in a message.

@@ -19,7 +19,7 @@ from onebaton.node.service.oned_log import read_logs
 from onebaton.report import kept
 from onebaton.report.console import error_block, to_json
 from onebaton.state import journal
-from onebaton.state.secrets import hide
+from onebaton.state.redaction import hide
 from onebaton.usecases.doctor import examine
 from onebaton.usecases.logs import format_lines
 from onebaton.usecases.status import open_status
