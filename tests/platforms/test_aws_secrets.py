@@ -138,7 +138,7 @@ def test_a_mistake_is_told_with_its_place_in_the_file(kept, source, words, way_o
     [
         ("400 Bad Request", "AccessDeniedException", "access is denied", "ssm:GetParameter"),
         ("400 Bad Request", "UnrecognizedClientException", "invalid or expired", "AWS_PROFILE"),
-        ("400 Bad Request", "ExpiredTokenException", "invalid or expired", "AWS_PROFILE"),
+        ("400 Bad Request", "ExpiredTokenException", "session has expired", "AWS_SESSION_TOKEN"),
         ("400 Bad Request", "ThrottlingException", "overloaded", "Wait"),
         ("400 Bad Request", "InvalidKeyId", "cannot be decrypted", "kms:Decrypt"),
         ("500 Internal Server Error", "InternalServerError", "failed", "Wait"),
