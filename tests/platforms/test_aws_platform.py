@@ -91,7 +91,7 @@ def test_two_runs_at_once_and_only_one_has_the_state(lab: AwsLab):
         lab.cloud.store.faults = iter(())
     assert not failed, [(error, getattr(error, "details", ())) for error in failed]
     assert any(line.startswith("ID:") for line in caught.value.details)
-    assert "force-unlock" in (caught.value.resolution or "")
+    assert "--break-lock" in (caught.value.resolution or "")
     assert [node.spec for node in lab.platform.nodes()] == desired
     assert LOCK not in keys(lab)
 
@@ -235,7 +235,7 @@ def test_a_lock_whose_owner_died_is_named_with_its_remedy(lab: AwsLab):
         store.delete_object(Bucket=BUCKET, Key=LOCK)
     assert any("root@elsewhere" in line for line in caught.value.details)
     assert any(DEAD["ID"] in line for line in caught.value.details)
-    assert "force-unlock" in (caught.value.resolution or "")
+    assert "--break-lock" in (caught.value.resolution or "")
     assert instances(lab) == before
 
 

@@ -141,6 +141,16 @@ def test_shared_resources_are_removed_although_no_node_was_created(lab: ModuleLa
     lab.platform.apply([])
     assert lab.platform.pending([]) == ()
 
+    # A resource whose block is deleted looks like that of another project.
+    change(lab, {'resource "terraform_data" "permanent" {}': ""})
+    with pytest.raises(RefusedError) as caught:
+        lab.platform.apply([])
+    assert caught.value.details == ("terraform_data.permanent",)
+    with (lab.module / "main.tf").open("a") as module:
+        module.write('resource "terraform_data" "permanent" { count = 0 }\n')
+    lab.platform.apply([])
+    assert lab.platform._terraform.read_state().resources == ()
+
 
 def test_machines_that_are_not_recorded_are_not_made_a_second_time(lab: ModuleLab):
     spec = lab.spec(1)

@@ -81,6 +81,7 @@ def explain_foreign(foreign: Sequence[str], command: str) -> RefusedError:
         "Terraform's state has resources that do not belong to this zone",
         details=foreign,
         resolution="Terraform has not changed them. If another project or zone uses this state, "
-        "give this zone its own `state` in cluster.yaml. Otherwise remove each resource from the "
+        "give this zone its own `state` in cluster.yaml. To destroy a resource that your module "
+        "used to have, declare it again with count = 0. Otherwise remove each resource from the "
         f"state, which does not destroy it: {command} state rm 'ADDRESS'",
     )
