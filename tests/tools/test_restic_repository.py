@@ -105,14 +105,15 @@ def test_other_jobs_snapshots_are_not_listed_and_displace_none_of_ours(tmp_path)
     restic = repository(tmp_path, "lab")
     restic.prepare()
     store(restic, "20260101T020000", 1000.0, (10, 12))
-    own = restic.snapshots()
+    # restic lists snapshots of the same time in any order.
+    own = {snapshot.id: snapshot for snapshot in restic.snapshots()}
     directories = [tmp_path / "etc", tmp_path / "home"]
     for directory in directories:
         directory.mkdir()
     by_hand(restic, "backup", "--host=lab", *map(str, directories))
     by_hand(restic, "backup", "--host=lab", "--tag=backup=20250101T000000", str(directories[0]))
     by_hand(restic, "backup", "--host=lab", "--tag=backup=1", "--stdin", "--stdin-filename", FILES)
-    assert restic.snapshots() == own
+    assert {snapshot.id: snapshot for snapshot in restic.snapshots()} == own
     assert restic.outdated(FILES, {"daily": 1}) == frozenset()
 
 
