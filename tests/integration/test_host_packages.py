@@ -266,6 +266,7 @@ def test_an_edited_sudoers_file_is_named_and_refused_until_it_is_merged(host, of
     host.sh(f"echo '{edited}' > {path}; echo '# edited' >> {path}-node-kvm")
     found = host.inspect()
     assert (found.edited, found.denied) == ((("kept", path),), ("/usr/sbin/nft",))
-    assert not [*check_sudoers({"kvm1": found}, [path])]
+    assert [one.loss for one in check_sudoers({"kvm1": found}, [])] == [f"sudoers:{path}"]
+    assert not [*check_sudoers({"kvm1": found}, [f"sudoers:{path}"])]
     host.sh(f"echo '{edited}, /usr/sbin/nft' > {path}")
     assert host.inspect() == replace(found, denied=())
