@@ -114,7 +114,7 @@ lint: needs-lint ## Run ruff, mypy --strict, import-linter and shellcheck
 	@$(BIN)/ruff format --check .
 	@MYPYPATH=cli $(BIN)/mypy -p onebaton
 	@cd cli && ../$(BIN)/lint-imports ../pyproject.toml
-	@find cli examples packer scripts terraform templates tests -name '*.sh' \
+	@find .ci cli examples packer scripts terraform templates tests \( -name '*.sh' -o -path .ci/run \) \
 	    -exec $(BIN)/shellcheck --severity=warning --external-sources --source-path=SCRIPTDIR {} +
 
 unit: needs-unit ## Run the unit tests (Python only, no root)
@@ -129,7 +129,7 @@ test-raft: needs-unit ## Run the supervisor against a model of oned's Raft, with
 	@$(BIN)/python -m tests.raft --seeds $(SEEDS)
 
 MAIN_PATH = tests/e2e/test_main_path.py
-NODE_TESTS = tests/contract tests/integration tests/standin
+NODE_TESTS = tests/integration tests/standin
 # Checks the AWS calls that the other tests of the platforms have recorded, so it runs after them.
 PERMISSIONS = tests/platforms/test_rights.py
 
@@ -144,18 +144,19 @@ SUMMARY = /^(FAILED|ERROR) tests/ { print } \
 summarize = awk '$(SUMMARY)' $(PARTS)/*; test ! -e $(PARTS)/failed
 
 # The zone has the machine to itself: its elections depend on timing.
-test: setup lint ## Lint; unit, simulation and database tests; a roll, a cut-over, a rollback and three faults
+test: setup lint ## Lint; unit, simulation, database and contract tests; one zone from adopt to a roll, with faults
 	@rm -rf $(PARTS) && mkdir -p $(PARTS)
 	@$(call part,unit,tests/simulation tests/raft tests/database tests/unit -n 2 $(USUAL))
+	@$(call part,contract,tests/contract -n 3 $(USUAL))
 	@$(call part,zone,$(MAIN_PATH) $(USUAL))
 	@$(summarize)
 
 # On two cores, a third zone would slow all of them down.
-test-zones: setup ## Test the other commands on whole zones: adopt, clone, restore, podman hosts
+test-zones: setup ## Test the other commands on whole zones, and their refusals
 	@$(BIN)/pytest tests/e2e --ignore=$(MAIN_PATH) -n 2 $(USUAL)
 
 # These spend half of their time waiting, so three run at once.
-test-nodes: setup ## Test the scripts on nodes and hypervisors, and the zone's API
+test-nodes: setup ## Test the scripts on nodes and hypervisors, and the stand-in
 	@$(BIN)/pytest $(NODE_TESTS) -n 3 $(USUAL)
 
 test-platforms: setup ## Test Packer, Terraform and S3 with podman, libvirt and a mock of AWS
@@ -170,7 +171,7 @@ test-faults: setup ## Inject real faults into two local zones, then run the test
 	@$(SETUP) runners
 	@rm -rf $(PARTS) && mkdir -p $(PARTS)
 	@$(call part,faults,tests/faults -n 2 --durations 0 --durations-min 20)
-	@$(call part,long,tests/e2e $(NODE_TESTS) tests/database tests/platforms tests/tools -m long -n 2 --no-loadscope-reorder --durations 0 --durations-min 20)
+	@$(call part,long,tests/e2e tests/contract $(NODE_TESTS) tests/database tests/platforms tests/tools -m long -n 2 --no-loadscope-reorder --durations 0 --durations-min 20)
 	@$(summarize)
 
 test-kvm: setup ## Upgrade three emulated virtual machines on two libvirt hosts; not part of any other target
