@@ -107,6 +107,7 @@ _TOOLS = {
     "podman": Needs(_PODMAN),
     "restic": _RESTIC,
     "ssh": Needs(_SSH),
+    "ssh-add": Needs(_SSH),
     "terraform": TERRAFORM,
     "tofu": TERRAFORM,
     "virsh": Needs(_LIBVIRT),

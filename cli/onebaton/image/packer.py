@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Protocol
 
 from onebaton import process
-from onebaton.errors import DeadlineError, StepFailedError, UnavailableError
+from onebaton.errors import DeadlineError, StepFailedError, UnavailableError, hide_url_passwords
 from onebaton.image.recipe import Recipe
 from onebaton.ports import Reporter
 
@@ -192,7 +192,11 @@ class Template:
                 log.feed(line)
         except DeadlineError as error:
             full_log = f"full log: {self.directory / LOG}"
-            error.details = (*log.last_meaningful, full_log, *error.details)
+            error.details = (
+                *map(hide_url_passwords, log.last_meaningful),
+                full_log,
+                *error.details,
+            )
             raise
         finally:
             (self.directory / LOG).write_text("".join(f"{line}\n" for line in log.lines), "utf-8")

@@ -5,7 +5,13 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from onebaton.errors import LockedError, OnebatonError, StepFailedError, UnavailableError
+from onebaton.errors import (
+    LockedError,
+    OnebatonError,
+    StepFailedError,
+    UnavailableError,
+    hide_url_passwords,
+)
 from onebaton.process import SHOWN_LINES
 
 #: Terraform prints this for every failure to lock, also if nobody holds the lock.
@@ -14,7 +20,6 @@ LOCK_SUMMARY = "Error acquiring the state lock"
 REASON_LINES = 30
 
 _FIRST_ERROR = re.compile(r"Error|Failed|panic:|fatal error:")
-_PASSWORD = re.compile(r"(?<=://)[^/\s]+@")
 _DENIED = re.compile(r"api error AccessDenied")
 _EXPIRED = re.compile(r"api error (ExpiredToken|RequestExpired)")
 _NO_PROVIDER = re.compile(r"Failed to (query available provider packages|install provider)")
@@ -63,7 +68,7 @@ def describe(event: Mapping[str, Any]) -> str | None:
 
 
 def read_reason(errors: Sequence[tuple[str, str]], stderr: str) -> list[str]:
-    """Terraform's own words for a failure, the first error first, without the logins in URLs.
+    """Terraform's own words for a failure, the first error first, without the passwords in URLs.
 
     :param errors: the summaries and details of its ``-json`` output. A crash is not among them.
     """
@@ -76,7 +81,7 @@ def read_reason(errors: Sequence[tuple[str, str]], stderr: str) -> list[str]:
 
 
 def _lines(text: str) -> list[str]:
-    stripped = (line.strip(" \t│╷╵") for line in _PASSWORD.sub("", text).splitlines())
+    stripped = (line.strip(" \t│╷╵") for line in hide_url_passwords(text).splitlines())
     return [line for line in stripped if line]
 
 

@@ -54,9 +54,9 @@ def test_the_first_error_is_not_pushed_out_by_later_lines(first: str):
     assert output.read_reason([], f"a warning\n{first}\n" + "more\n" * 100)[0] == first
 
 
-def test_the_reason_shows_no_login_of_a_mirror():
+def test_the_reason_shows_no_password_of_a_mirror():
     reason = output.read_reason([], "Error: https://ada:p@ss@mirror.invalid/x is down")
-    assert reason == ["Error: https://mirror.invalid/x is down"]
+    assert reason == ["Error: https://ada:***@mirror.invalid/x is down"]
 
 
 @pytest.mark.parametrize("is_remote", [False, True])
