@@ -21,6 +21,10 @@ from tests.tools.pipelines.service import Service, serving
 pytestmark = pytest.mark.timeout(3600)
 
 
+class PlainEstate(Estate):
+    has_fireedge = False
+
+
 @pytest.fixture(scope="module")
 def store(tmp_path_factory) -> Iterator[ObjectStore]:
     with serving_objects(tmp_path_factory.mktemp("s3")) as served:
@@ -30,7 +34,7 @@ def store(tmp_path_factory) -> Iterator[ObjectStore]:
 @pytest.fixture(scope="module")
 def estate(packages: Packages, store: ObjectStore) -> Iterator[Estate]:
     """The catalogue returns to the lab's directory, which keeps the images for the next run."""
-    with built_estate(build_zone, packages, LOGS / "test_cancelled") as made:
+    with built_estate(build_zone, packages, LOGS / "test_cancelled", PlainEstate) as made:
         store.upload(made.folder / "state", CATALOGUE)
         yield made
         store.download(made.folder / "state", CATALOGUE)
