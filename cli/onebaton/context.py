@@ -8,7 +8,6 @@ from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
-from onebaton import process
 from onebaton.backup.restic import Restic, locate
 from onebaton.clone.clone import CONFIG_FILE
 from onebaton.config.load import load
@@ -20,7 +19,6 @@ from onebaton.definition.records import Definitions
 from onebaton.divergence.adapter import SshDatabases
 from onebaton.divergence.check import DivergenceCheck
 from onebaton.divergence.ports import Databases
-from onebaton.environment import EVERYTHING
 from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.federation.api import OneFederation
 from onebaton.federation.master import Master
@@ -603,9 +601,7 @@ class Context(contextlib.ExitStack):
     def run_hook(
         self, command: Sequence[str], variables: Mapping[str, str], timeout_s: float, what: str
     ) -> int:
-        # A hook gets the operator's whole environment, also if it is one of onebaton's tools.
-        environment = {**process.inherited(EVERYTHING), **variables}
-        return run_program(self.reporter, command, environment, timeout_s, what)
+        return run_program(self.reporter, command, variables, timeout_s, what)
 
     @contextlib.contextmanager
     def open_webhook(self) -> Iterator[Notify]:

@@ -84,7 +84,7 @@ def withhold(variable: str) -> None:
     _WITHHELD.add(variable)
 
 
-def inherited(needs: Needs) -> dict[str, str]:
+def _inherited(needs: Needs) -> dict[str, str]:
     """The part of this process's environment that a program with these needs gets."""
     return {
         name: value
@@ -142,7 +142,7 @@ def run(
 
 def attach(argv: Sequence[str]) -> int:
     """Run an operator's own command with this terminal and no timeout; returns its exit status."""
-    status = subprocess.call(list(argv), env=inherited(EVERYTHING))
+    status = subprocess.call(list(argv), env=_inherited(EVERYTHING))
     return status if status >= 0 else 128 - status
 
 
@@ -245,7 +245,7 @@ def _start(
             stdin=subprocess.PIPE if stdin is True else stdin or subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
-            env={**inherited(needs or needs_of(argv[0])), **(env or {})},
+            env={**_inherited(needs or needs_of(argv[0])), **(env or {})},
             cwd=cwd,
             start_new_session=True,
         )

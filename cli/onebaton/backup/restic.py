@@ -42,9 +42,6 @@ STORING = "storing a backup"
 CHUNK_BYTES = 1 << 20
 #: The last line of a dump by mariadb-dump.
 DUMP_END = b"-- Dump completed"
-#: restic's variables that select a repository or its key. Most of them take precedence over
-#: RESTIC_REPOSITORY and RESTIC_PASSWORD, or conflict with them.
-_SELECTING = ("RESTIC_REPOSITORY", "RESTIC_PASSWORD", "RESTIC_KEY_HINT", "RESTIC_FROM_")
 #: Starts a process that prints a dump. It is called again if the repository was locked.
 Source = Callable[[], AbstractContextManager[Pipe]]
 
@@ -267,8 +264,6 @@ class Restic:
     def _environment(self) -> dict[str, str]:
         """Where restic finds the repository; its password is in no argument."""
         return {
-            # restic treats an empty variable as unset.
-            **{name: "" for name in os.environ if name.startswith(_SELECTING)},
             "RESTIC_REPOSITORY": self.place,
             "RESTIC_PASSWORD": self.password.reveal(),
             "RESTIC_CACHE_DIR": str(self.cache),

@@ -14,6 +14,7 @@ from typing import Any
 from onebaton import process
 from onebaton.config.schema import SecretsConfig
 from onebaton.config.types import SecretSource
+from onebaton.environment import EVERYTHING
 from onebaton.errors import ConfigError, DeadlineError, UnavailableError
 from onebaton.model.secret import Secret
 from onebaton.ports import Reporter
@@ -105,7 +106,7 @@ def _read_file(path: Path, key: str, reporter: Reporter | None) -> str:
 def _run_command(words: Sequence[str], key: str) -> str:
     what = f"{key}: the command {words[0]}"
     try:
-        completed = process.run(words, timeout_s=COMMAND_TIMEOUT_S, check=False)
+        completed = process.run(words, needs=EVERYTHING, timeout_s=COMMAND_TIMEOUT_S, check=False)
     except DeadlineError:
         # Not re-raised: its details hold the command's output.
         raise DeadlineError(

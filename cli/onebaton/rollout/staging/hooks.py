@@ -5,6 +5,7 @@ from dataclasses import dataclass
 
 from onebaton import process
 from onebaton.config.schema import Event, Stage, StagesConfig
+from onebaton.environment import EVERYTHING
 from onebaton.errors import (
     RefusedError,
 )
@@ -74,6 +75,7 @@ def run_program(
         command,
         timeout_s=timeout_s,
         env=variables,
+        needs=EVERYTHING,
         check=False,
         what=what,
         on_line=lambda line: reporter.note(f"{what}: {line}"),
