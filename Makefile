@@ -185,6 +185,7 @@ test-real: setup ## Run the acceptance suite on real OpenNebula packages (ONEBAT
 	@$(BIN)/python -m tests.real.packages
 	@$(SETUP) runners
 	@$(SETUP) mysql
+	@$(SETUP) seaweedfs
 	@$(BIN)/pytest $(TESTS) --exitfirst --verbose --durations 0 --durations-min 20
 
 bench: setup ## Run the benchmarks

@@ -8,6 +8,7 @@
 #   setup.sh tests                  the tools for all tests
 #   setup.sh runners                the local runners of GitHub and GitLab, for the longer tests
 #   setup.sh mysql                  a MySQL 8 server, for the acceptance tests
+#   setup.sh seaweedfs              an S3 server, for the acceptance tests
 #   setup.sh clean                  destroys the zones of the demo and the tests
 set -euo pipefail
 cd "$(dirname "$0")/.."
