@@ -78,7 +78,7 @@ def test_what_was_acknowledged_is_in_the_leaders_database(lab):
     writers = [threading.Thread(target=hammer, args=(host,)) for host in (first, second)]
     for writer in writers:
         writer.start()
-    time.sleep(1)
+    wait_for(lambda: len(acknowledged) > 20, "the first writes")
     took = freeze(lab)
     stop.set()
     for writer in writers:
@@ -89,7 +89,6 @@ def test_what_was_acknowledged_is_in_the_leaders_database(lab):
     applied = lab.frontends.raft.log_position(first).last_applied
     assert all(lab.frontends.raft.log_position(host).last_applied <= applied for host in lab.hosts)
     held = lab.sh(first, "mariadb -N opennebula -e 'SELECT oid FROM document_pool'").split()
-    assert len(acknowledged) > 20
     assert {str(number) for number in acknowledged} <= set(held)
 
 

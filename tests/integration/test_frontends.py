@@ -434,10 +434,8 @@ def test_services_of_the_leader_go_with_it(lab, two):
 
 def test_an_oned_that_does_not_stop_kindly_is_killed(lab, two):
     lab.sh(two, "pid=$(systemctl show -p MainPID --value opennebula); kill -STOP $pid")
-    started = time.monotonic()
-    lab.frontends.service.stop(two, mask=False, timeout_s=4)
-    # A kind stop of a process that hears nothing would take systemd's 180 s.
-    assert time.monotonic() - started < 180
+    # A kind stop of a process that hears nothing would take systemd's 180 s, and raise here.
+    lab.frontends.service.stop(two, mask=False, timeout_s=20)
     assert not lab.frontends.facts(two).oned_active
     assert lab.sh(two, "ls /var/lock/one/one", check=False) == ""
 
