@@ -10,6 +10,9 @@ from tests.e2e.lab import Lab, Members
 from tests.e2e.traffic import SERVICE_TYPE, Traffic
 from tests.e2e.watching import Watch
 
+#: Records. On a busy machine, a follower that is further behind catches up only with fewer writes.
+MAX_LAG = 200
+
 
 @dataclass(frozen=True)
 class Clients:
@@ -34,6 +37,7 @@ def clients(lab: Lab) -> Iterator[Clients]:
     churn = Churn(lab.session, lab.vip, Members(lab).endpoints)
     with ExitStack() as stack:
         watch = stack.enter_context(Watch(lab))
+        traffic.must_slow_down = churn.must_slow_down = lambda: watch.lag() > MAX_LAG
         churn.start()
         stack.callback(churn.stop)
         traffic.start()
@@ -41,20 +45,17 @@ def clients(lab: Lab) -> Iterator[Clients]:
         yield Clients(traffic, churn, watch)
 
 
-def prove(
-    lab: Lab, used: Clients, generation: str, version: str, *, keeps_other: bool = True
-) -> None:
-    """Nothing acknowledged is lost, and a generation that is kept is stopped and masked."""
+def prove(lab: Lab, used: Clients, generation: str, version: str, *, kept: str) -> None:
+    """Nothing acknowledged is lost, and the generation ``kept`` is stopped and masked."""
     wait_whole(lab, generation)
-    other = "ab".replace(generation, "") if keeps_other else ""
-    found = lab.problems(used.traffic, generation=generation, version=version, kept=other)
+    found = lab.problems(used.traffic, generation=generation, version=version, kept=kept)
     for address in lab.addresses(generation):
         found += used.churn.wrong(lab.endpoint(address))
     assert found == []
     assert used.watch.looks > 50
     assert used.watch.holders == []
     assert used.watch.leaders_at_a_time() == []
-    for address in lab.addresses(other) if other else ():
+    for address in lab.addresses(kept):
         assert unit(lab, address) == ["inactive", "masked"]
         assert lab.held_by(address) == []
 

@@ -19,14 +19,16 @@ from tests.e2e.running import PATIENCE_S, run, wait_until
 OLD, NEW, NEXT_SCHEMA, LATEST = "6.10.0", "6.10.5", "7.0.2", "7.4.0"
 #: Where a lab lists its images.
 CATALOGUES = ("state/images", "withdrawn")
-#: Run at the end of a bake: shortens what the stand-in does slowly because the real one does.
-#: Only the stand-in reads this file. Raft's own times stay as they are.
-#: It also spares sshd its costliest key exchange at each login.
-SHORTER = """\
+#: Shortens what the stand-in does slowly because the real one does. Only the stand-in reads this
+#: file. Raft's own times stay as they are.
+SHORTEN_DELAYS = """\
+printf 'START_DELAY_S={start_delay_s}\\nSTOP_DELAY_S=0.5\\nROW_DELAY_MS=5\\n' \\
+  > /etc/one/standin.conf"""
+#: Run at the end of a bake. It also spares sshd its costliest key exchange at each login.
+SHORTER = f"""\
 #!/bin/sh
 set -eu
-printf 'START_DELAY_S={start_delay_s}\\nSTOP_DELAY_S=0.5\\nROW_DELAY_MS=5\\n' \\
-  > /etc/one/standin.conf
+{SHORTEN_DELAYS}
 echo 'KexAlgorithms curve25519-sha256' > /etc/ssh/sshd_config.d/tests.conf
 """
 
@@ -64,16 +66,24 @@ def lab_of(
             shutil.rmtree(lab.folder / "state" / left, ignore_errors=True)
         lab.onebaton("destroy", "--yes")
         forget_gone_images(lab)
-        # A cancelled pipeline ends tests by SIGTERM: then, too, the machines go.
-        before = signal.signal(signal.SIGTERM, signal.default_int_handler)
         try:
-            for release in bakes:
-                bake(lab, release)
-            yield lab
+            with interrupted_by_sigterm():
+                for release in bakes:
+                    bake(lab, release)
+                yield lab
         finally:
-            signal.signal(signal.SIGTERM, before)
             remove_machines(lab)
             forget_older_images(lab, keep=keep)
+
+
+@contextlib.contextmanager
+def interrupted_by_sigterm() -> Iterator[None]:
+    """A cancelled pipeline ends tests by SIGTERM. As an interrupt, it lets a lab be removed."""
+    before = signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGTERM, before)
 
 
 @contextlib.contextmanager

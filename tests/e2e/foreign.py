@@ -14,17 +14,20 @@ from functools import partial
 
 from tests.e2e.containers import run_in
 from tests.e2e.lab import LEADER, ROOT, Lab
+from tests.e2e.podman_hosts import as_podman_host
 from tests.e2e.running import wait_until
 from tests.integration.frontend_lab import front_end_image
+from tests.kvm.hosts import disable_hairpin
 
 from onebaton.platform.podman.images import Podman
 
-#: The zone's name, and its machines with the last number of their addresses.
-ZONE = "Harbour"
+#: The front-ends, with the last number of their addresses.
 MACHINES = {"north": 8, "south": 9, "west": 10}
 HYPERVISOR, HYPERVISOR_NUMBER = "quay", 50
 #: Port of the operator's own service.
 PORT = 8443
+#: For ``image.scripts``: the lab has no name server that would answer.
+NO_DNS = "#!/bin/sh\nsed -i 's/^hosts:.*/hosts: files/' /etc/nsswitch.conf\n"
 
 SSH = """
 mkdir -p -m 700 /root/.ssh
@@ -32,6 +35,8 @@ cat > /root/.ssh/authorized_keys
 ssh-keygen -q -t ed25519 -N '' -f /etc/ssh/ssh_host_ed25519_key
 until systemctl restart ssh; do sleep 0.5; systemctl reset-failed ssh; done
 printf '@NET@.%s\\n' '8 north' '9 south' '10 west' '50 quay' >> /etc/hosts
+# podman has copied this machine's name server, which is not in the lab.
+: > /etc/resolv.conf
 """
 #: The key by which oneadmin logs in everywhere, as the vendor's packages make it.
 ONEADMINS_KEY = """
@@ -48,7 +53,6 @@ INSTALL = r"""
 mariadb -e "CREATE DATABASE opennebula CHARACTER SET utf8mb4;
   CREATE USER oneadmin@localhost IDENTIFIED BY 'salt';
   GRANT ALL PRIVILEGES ON opennebula.* TO oneadmin@localhost"
-printf 'START_DELAY_S=1\nSTOP_DELAY_S=1\n' > /etc/one/standin.conf
 cd /etc/one
 perl -0pi -e 's/^DB = \[.*?\]/DB = [ BACKEND = "mysql", SERVER = "localhost", PORT = 0,
        USER = "oneadmin", PASSWD = "salt", DB_NAME = "opennebula" ]/ms;
@@ -88,9 +92,18 @@ systemctl enable -q --now harbour.service
 
 @dataclass(frozen=True)
 class ForeignZone:
-    """The machines, and what is seen on them past onebaton."""
+    """The machines, and what is seen on them past onebaton.
+
+    :param delays: a script that writes the stand-in's delays.
+    :param hosts_nodes: the front-ends have podman, and can run containers.
+    """
 
     lab: Lab
+    delays: str = r"printf 'START_DELAY_S=1\nSTOP_DELAY_S=1\n' > /etc/one/standin.conf"
+    hosts_nodes: bool = False
+
+    def container(self, machine: str) -> str:
+        return f"{self.lab.name}-{machine}"
 
     def address(self, machine: str) -> str:
         return f"{self.lab.net}.{MACHINES.get(machine, HYPERVISOR_NUMBER)}"
@@ -100,7 +113,7 @@ class ForeignZone:
 
     def sh(self, machine: str, script: str, *, stdin: str | bytes = b"") -> str:
         """What a script prints on a machine."""
-        done = run_in(f"harbour-{machine}", f"set -eu\n{script}", stdin=stdin, timeout_s=120)
+        done = run_in(self.container(machine), f"set -eu\n{script}", stdin=stdin, timeout_s=120)
         return done.stdout.strip()
 
     def as_oneadmin(self, machine: str, command: str) -> str:
@@ -126,11 +139,10 @@ class ForeignZone:
 
 
 @contextlib.contextmanager
-def foreign_zone(lab: Lab, version: str) -> Iterator[ForeignZone]:
-    """Build it on the lab's network; its machines are gone when the block is left."""
-    podman = Podman(ROOT / ".cache" / "podman")
-    image = front_end_image(podman, version)
-    zone = ForeignZone(lab)
+def built(zone: ForeignZone, version: str) -> Iterator[ForeignZone]:
+    """Build the zone on its lab's network; its machines are gone when the block is left."""
+    lab, podman = zone.lab, Podman(ROOT / ".cache" / "podman")
+    image = front_end_image(podman, version, ("podman", "runc") if zone.hosts_nodes else ())
     network = f"onebaton-{lab.name}"
     # Left by a run that failed before onebaton knew it.
     podman.run(["network", "rm", "--force", network], timeout_s=30, check=False)
@@ -143,22 +155,27 @@ def foreign_zone(lab: Lab, version: str) -> Iterator[ForeignZone]:
     )
     storage = lab.folder / "storage"
     storage.mkdir(exist_ok=True)
+    storage.chmod(0o755)
     try:
         for machine in (*MACHINES, HYPERVISOR):
+            address, is_host = zone.address(machine), zone.hosts_nodes and machine in MACHINES
             podman.run(
                 [
-                    *("run", "--detach", "--name", f"harbour-{machine}", "--hostname", machine),
-                    *("--systemd=always", "--network", network, "--ip", zone.address(machine)),
+                    *("run", "--detach", "--name", zone.container(machine), "--hostname", machine),
+                    *("--systemd=always", "--network", network, "--ip", address),
+                    *(as_podman_host(address) if is_host else ()),
                     *("--volume", f"{storage}:/mnt/storage"),
                     *("--cap-add", "AUDIT_CONTROL,NET_ADMIN,NET_RAW", image, "/sbin/init"),
                 ],
                 timeout_s=60,
             )
+        if zone.hosts_nodes:
+            disable_hairpin(network)
         _build(zone)
         yield zone
     finally:
         for machine in (*MACHINES, HYPERVISOR):
-            words = ["rm", "--force", "--time", "0", "--volumes", f"harbour-{machine}"]
+            words = ["rm", "--force", "--time", "0", "--volumes", zone.container(machine)]
             podman.run(words, timeout_s=60, check=False)
 
 
@@ -167,14 +184,14 @@ def _build(zone: ForeignZone) -> None:
     key = (zone.lab.folder / "ssh_key.pub").read_text()
     for machine in (*MACHINES, HYPERVISOR):
         wait_until(f"{machine} to boot", partial(_is_up, zone, machine))
-        script = SSH + (INSTALL if machine in MACHINES else ONEADMINS_KEY)
+        script = SSH + (zone.delays + INSTALL if machine in MACHINES else ONEADMINS_KEY)
         zone.sh(machine, script.replace("@NET@", zone.lab.net), stdin=key)
     keys = zone.sh(HYPERVISOR, "tar -C /var/lib/one -cf - .ssh | base64")
     for machine in MACHINES:
         zone.sh(machine, "base64 -d | tar -C /var/lib/one -xpf -", stdin=keys)
     zone.sh("north", "cat > /var/lib/one/.one/one_auth", stdin=f"{zone.lab.session}\n")
     zone.serve_as("north", -1)
-    zone.as_oneadmin("north", f"onezone rename 0 {ZONE}")
+    zone.as_oneadmin("north", f"onezone rename 0 {zone.lab.name.capitalize()}")
     for number, machine in enumerate(MACHINES):
         endpoint = zone.endpoint(machine)
         zone.as_oneadmin("north", f"onezone server-add 0 --name {machine} --rpc {endpoint}")
@@ -202,10 +219,10 @@ def _copy(zone: ForeignZone, machine: str) -> None:
     """Database and secrets of the first server, by `onedb` and `tar`."""
     zone.as_oneadmin("north", "onedb backup --force /var/tmp/zone.sql")
     for path, what in (("/var/tmp/zone.sql", ""), ("/var/lib/one/.one", "")):
-        pack = ["podman", "exec", "harbour-north", "tar", "-C", "/", "-cf", "-", path[1:]]
+        pack = ["podman", "exec", zone.container("north"), "tar", "-C", "/", "-cf", "-", path[1:]]
         with subprocess.Popen(pack, stdout=subprocess.PIPE) as packed:
             subprocess.run(
-                ["podman", "exec", "-i", f"harbour-{machine}", "tar", "-C", "/", "-xpf", "-"],
+                ["podman", "exec", "-i", zone.container(machine), "tar", "-C", "/", "-xpf", "-"],
                 stdin=packed.stdout,
                 check=True,
                 timeout=120,

@@ -108,11 +108,8 @@ class Lab:
     more_vips: tuple[int, ...] = ()
     zone_id = 0
 
-    def prepare(self, *, version: str, scripts: tuple[Path, ...] = (), rollout: str = "") -> None:
-        """Write configuration, key and password, unless they are there.
-
-        :param rollout: further lines of the section of that name.
-        """
+    def create_logins(self) -> None:
+        """Write the ssh key and oneadmin's password, unless they are there."""
         self.folder.mkdir(parents=True, exist_ok=True)
         password = self.folder / "oneadmin_password"
         if not password.exists():
@@ -124,6 +121,13 @@ class Lab:
                 check=True,
                 timeout=30,
             )
+
+    def prepare(self, *, version: str, scripts: tuple[Path, ...] = (), rollout: str = "") -> None:
+        """Write the configuration, and the logins that it names.
+
+        :param rollout: further lines of the section of that name.
+        """
+        self.create_logins()
         if os.environ.get("ONEBATON_REPO"):
             scripts = (NO_MARKETPLACES, *scripts)
         more = ", ".join(f"{{address: {vip}/24}}" for vip in self.vips[1:])
@@ -157,6 +161,14 @@ class Lab:
         """Addresses of a generation's nodes."""
         base = {"a": 10, "b": 20}[generation]
         return [f"{self.net}.{base + i}" for i in range(1, self.size + 1)]
+
+    def front_ends(self) -> list[str]:
+        """Addresses of all generations, whether their machines exist or not."""
+        return [*self.addresses("a"), *self.addresses("b")]
+
+    def container_names(self) -> dict[str, str]:
+        """The container of each front-end, by address."""
+        return {address: self._container(address) for address in self.front_ends()}
 
     def command(self, *words: str, config: Path | None = None) -> list[str]:
         """The command line for this cluster.
@@ -329,7 +341,7 @@ class Lab:
     ) -> list[str]:
         """What is not as a completed roll must leave it; empty if all is well.
 
-        :param kept: a generation whose machines must still be there.
+        :param kept: the generations whose machines must still be there, a letter each.
         """
         found: list[str] = []
         addresses = self.addresses(generation)
@@ -364,7 +376,8 @@ class Lab:
             found.append(f"the virtual IPs are held by {holders}")
         nodes = [
             f"{self.name}-{one}{i}"
-            for one in sorted({*kept, generation})
+            for one in "ab"
+            if one in (*kept, generation)
             for i in range(1, self.size + 1)
         ]
         if self.containers() != nodes:

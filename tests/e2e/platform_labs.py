@@ -3,12 +3,19 @@
 import contextlib
 import json
 import shutil
-import signal
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.e2e.conftest import NEW, SHORTER, alone, of_release, remove_machines, wait_whole
+from tests.e2e.conftest import (
+    NEW,
+    SHORTER,
+    alone,
+    interrupted_by_sigterm,
+    of_release,
+    remove_machines,
+    wait_whole,
+)
 from tests.e2e.lab import ROOT, Lab
 from tests.e2e.running import run
 
@@ -49,15 +56,13 @@ def with_disks(lab: Lab, releases: Sequence[str], *, rollout: str = "") -> Itera
         for left in ("journal", "reports"):
             shutil.rmtree(lab.folder / "state" / left, ignore_errors=True)
         lab.onebaton("destroy", "--yes")
-        # A cancelled pipeline ends tests by SIGTERM: then, too, the machines go.
-        before = signal.signal(signal.SIGTERM, signal.default_int_handler)
         try:
-            for release in releases:
-                lab.onebaton("bake", "--version", release, timeout_s=1800)
-                remove_older_disks(lab.folder / "state", release)
-            yield
+            with interrupted_by_sigterm():
+                for release in releases:
+                    lab.onebaton("bake", "--version", release, timeout_s=1800)
+                    remove_older_disks(lab.folder / "state", release)
+                yield
         finally:
-            signal.signal(signal.SIGTERM, before)
             remove_machines(lab)
 
 

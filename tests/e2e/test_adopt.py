@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 from tests.e2e.conftest import NEW, OLD, lab_of, wait_whole
-from tests.e2e.foreign import HYPERVISOR, MACHINES, PORT, ForeignZone, foreign_zone
+from tests.e2e.foreign import HYPERVISOR, MACHINES, NO_DNS, PORT, ForeignZone, built
 from tests.e2e.lab import Lab, standin_repository
 from tests.e2e.running import Outcome, run
 from tests.e2e.traffic import Traffic
@@ -24,8 +24,6 @@ MOST_RUNS = 3
 #: The image brings a file of this name too, with another content.
 MISFIT = "/etc/one/standin.conf"
 ACCEPTED = ("--accept-loss", MISFIT)
-#: The lab has no name server that would answer.
-NO_DNS = "#!/bin/sh\nsed -i 's/^hosts:.*/hosts: files/' /etc/nsswitch.conf\n"
 #: Prints what the owner of the old machines had changed.
 CHANGED = """
 grep -o 'AUTHN *= *"ldap' /etc/one/oned.conf
@@ -40,7 +38,7 @@ def old() -> Iterator[ForeignZone]:
     """The living zone, and a lab of its name."""
     with (
         lab_of("adopted", "harbour", "10.201.45", version=NEW, bakes=()) as lab,
-        foreign_zone(lab, OLD) as zone,
+        built(ForeignZone(lab), OLD) as zone,
     ):
         yield zone
 

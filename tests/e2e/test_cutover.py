@@ -159,7 +159,7 @@ def test_it_is_rolled_back_under_writes_of_every_pool_and_nothing_is_lost(cut: L
         outcome = run(cut.command("rollback", "--yes"))
     outcome.show("rollback")
     assert outcome.status == 0, outcome.err
-    prove(cut, used, "a", OLD)
+    prove(cut, used, "a", OLD, kept="b")
     assert set(cut.servers().values()) == {cut.endpoint(a) for a in cut.addresses("a")}
     assert cut.call(cut.vip, "one.system.version") == OLD
     assert "after-the-cut" in cut.call(cut.vip, "one.templatepool.info", -2, -1, -1)
@@ -200,7 +200,7 @@ def cut_over(lab: Lab, version: str) -> tuple[Clients, list[str]]:
     outcome.show("rollout")
     assert outcome.status == 0, outcome.err
     used.traffic.show()
-    prove(lab, used, "b", version)
+    prove(lab, used, "b", version, kept="a")
     return used, json.loads(outcome.out)["notes"]
 
 

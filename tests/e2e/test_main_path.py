@@ -1,17 +1,21 @@
-"""The one zone of ``make test``: faults, a roll, a cut-over and a rollback, all under writes.
+"""The one zone of ``make test``. It follows the README, under writes, and then suffers faults.
 
-The commands run as under sudo. Each test starts from the result of the previous one.
+A hand-built zone is adopted, cut over to nodes on its own machines, rolled back, and rolled. The
+commands run as under sudo. Each test starts from the result of the previous one.
 """
 
 import json
+import re
 import time
 from collections.abc import Iterator
 
 import pytest
+from tests.e2e.adopted_lab import OWN, AdoptedLab, hand_built_lab
 from tests.e2e.clients import Clients, clients, prove
-from tests.e2e.conftest import LATEST, NEW, OLD, lab_of, wait_whole
+from tests.e2e.conftest import LATEST, NEW, OLD, wait_whole
 from tests.e2e.lab import Lab
 from tests.e2e.login import logged_in
+from tests.e2e.podman_hosts import list_nodes
 from tests.e2e.renames import Renames
 from tests.e2e.running import run, wait_until
 from tests.e2e.unattended import require_survival
@@ -21,15 +25,13 @@ from tests.raft.faults import Fault, Kind
 
 pytestmark = pytest.mark.e2e
 
+#: The exit status of a plan that has steps.
+CHANGES = 3
+
 
 @pytest.fixture(scope="module")
-def zone() -> Iterator[Lab]:
-    with (
-        logged_in(),
-        lab_of("main-path", "main", "10.201.111", version=NEW, bakes=(OLD, NEW, LATEST)) as lab,
-    ):
-        lab.onebaton("bootstrap", "--version", OLD)
-        wait_whole(lab)
+def zone() -> Iterator[AdoptedLab]:
+    with logged_in(), hand_built_lab("main", "10.201.111") as lab:
         yield lab
 
 
@@ -39,7 +41,55 @@ def run_under_writes(lab: Lab, *words: str) -> tuple[Clients, dict]:
         outcome = run(lab.command(*words, "--json"))
         assert outcome.status == 0, outcome.err
         wait_until("each operation on each pool", lambda: not used.churn.unused())
+    used.traffic.show()
     return used, json.loads(outcome.out)
+
+
+def test_adopt_proposes_the_front_ends_as_hosts(zone: AdoptedLab):
+    adopted = zone.adopt(LATEST)
+    assert adopted.status == 0, adopted.err
+    platform = zone.complete_draft()["platform"]
+    assert (platform["kind"], platform["hosts"]) == ("podman", zone.addresses(OWN))
+    assert platform["volumes"] == ["/mnt/storage:/mnt/storage"]
+
+
+def test_the_preparation_leaves_the_zone_unchanged(zone: AdoptedLab):
+    before = zone.servers(), zone.raft(zone.vips[0])
+    for command in ("bake", "rehearse", "doctor"):
+        zone.onebaton(command)
+    zone.onebaton("plan", status=CHANGES)
+    assert (zone.servers(), zone.raft(zone.vips[0])) == before
+    assert zone.containers() == []
+
+
+def test_a_cut_over_with_a_stand_by_loses_no_write(zone: AdoptedLab):
+    # Beside the clients, creating nodes takes twice as long.
+    zone.onebaton("rollout", "--until", "prepared")
+    used, report = run_under_writes(zone, "rollout")
+    prove(zone, used, "a", LATEST, kept=OWN)
+    assert "hold:main-a1" in [step["step_id"] for step in report["steps"]]
+    assert [*map(list_nodes, zone.hosts.values())] == [["main-a1"], ["main-a2"], ["main-a3"]]
+
+
+def test_a_rollback_keeps_the_writes_since_the_cut(zone: AdoptedLab):
+    template = zone.call(zone.vip, "one.template.allocate", 'NAME="after-the-cut"')
+    used, _ = run_under_writes(zone, "rollback", "--yes")
+    prove(zone, used, OWN, OLD, kept="a")
+    assert "after-the-cut" in zone.call(zone.vip, "one.template.info", template)
+
+
+def test_abort_removes_the_nodes_that_were_rolled_back(zone: AdoptedLab):
+    zone.onebaton("abort", "--yes")
+    assert zone.containers() == []
+    wait_whole(zone, OWN)
+
+
+def test_a_roll_loses_no_write(zone: AdoptedLab):
+    zone.onebaton("bake", "--version", NEW)
+    zone.onebaton("rollout", "--version", NEW, "--until", "provisioned")
+    used, _ = run_under_writes(zone, "rollout", "--version", NEW)
+    prove(zone, used, "a", NEW, kept=OWN)
+    assert used.watch.leaders()[-1] == zone.addresses("a")[0]
 
 
 @pytest.fixture(scope="module")
@@ -71,11 +121,16 @@ def test_a_follower_returns_after_its_database(zone: Lab, renames: Renames):
     """Without a supervisor, so that systemd alone keeps it from electing itself."""
     follower = min({*zone.running()} - {zone.leader()})
 
+    def list_exits() -> list[str]:
+        journal = zone.sh(follower, "journalctl --unit opennebula --output cat")
+        return re.findall(r"Main process exited, (.*)|Deactivated successfully", journal)
+
     def restart_mariadb() -> None:
+        earlier = len(list_exits())
         zone.sh(follower, "systemctl stop onebaton-supervisor mariadb")
-        wait_until(
-            "the end of oned", lambda: not zone.sh(follower, "pgrep -x oned || true"), timeout_s=4
-        )
+        exits = wait_until("the end of oned", lambda: list_exits()[earlier:])
+        # By itself, it would exit only after it had failed at many statements.
+        assert exits[0] == "code=killed, status=9/KILL"
         zone.sh(follower, "systemctl start mariadb onebaton-supervisor")
 
     require_survival(zone, renames, restart_mariadb)
@@ -88,26 +143,3 @@ def test_a_crash_of_the_leaders_database_loses_no_write(zone: Lab, renames: Rena
     faults = Fault(Kind.LOCKED_DATABASE, 0, 3, (0,)), Fault(Kind.KILLED_DATABASE, 2, 0, (0,))
     require_survival(zone, renames, lambda: cause(zone, [leader], faults))
     assert (zone.leader(), zone.raft(leader)["TERM"]) == (leader, term)
-
-
-def test_a_roll_loses_no_write(zone: Lab):
-    # Beside the clients, creating nodes takes twice as long.
-    zone.onebaton("rollout", "--until", "provisioned")
-    used, _ = run_under_writes(zone, "rollout")
-    prove(zone, used, "b", NEW, keeps_other=False)
-    assert used.watch.leaders()[-1] == zone.addresses("b")[0]
-
-
-def test_a_cut_over_with_a_stand_by_loses_no_write(zone: Lab):
-    zone.onebaton("rehearse", "--version", LATEST)
-    zone.onebaton("rollout", "--version", LATEST, "--until", "prepared")
-    used, report = run_under_writes(zone, "rollout", "--version", LATEST)
-    prove(zone, used, "a", LATEST)
-    assert "hold:main-a1" in [step["step_id"] for step in report["steps"]]
-
-
-def test_a_rollback_keeps_the_writes_since_the_cut(zone: Lab):
-    template = zone.call(zone.vip, "one.template.allocate", 'NAME="after-the-cut"')
-    used, _ = run_under_writes(zone, "rollback", "--yes")
-    prove(zone, used, "b", NEW)
-    assert "after-the-cut" in zone.call(zone.vip, "one.template.info", template)

@@ -26,6 +26,7 @@ DOCUMENT = '<TEMPLATE><NAME>{}</NAME><BODY>{{"roles":[]}}</BODY></TEMPLATE>'
 
 #: How often somebody writes who does not care who the leader is.
 HAMMER_HZ = 3.0
+SLOW_PAUSE_S = 2.0
 
 
 class DeadlineTransport(xmlrpc.client.Transport):
@@ -65,6 +66,7 @@ class Clients:
 
     :param members: answers the endpoints of today's members.
     :ivar timeout_s: deadline of each call.
+    :ivar must_slow_down: while it is true, each client pauses before its next call.
     """
 
     timeout_s = 2.0
@@ -77,6 +79,7 @@ class Clients:
         self._threads: list[threading.Thread] = []
         self._guard = threading.Lock()
         self._turn = itertools.count()
+        self.must_slow_down: Callable[[], bool] = lambda: False
         self.began = 0.0
         self.ended = 0.0
 
@@ -116,6 +119,8 @@ class Clients:
                 line.successes.append(time.monotonic())
             else:
                 line.failures[problem] += 1
+            if self.must_slow_down():
+                self._stop.wait(SLOW_PAUSE_S)
             due = max(due + 1 / hz, time.monotonic() - 1 / hz)
             self._stop.wait(max(0.0, due - time.monotonic()))
 

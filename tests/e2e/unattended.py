@@ -12,6 +12,8 @@ from onebaton.errors import OnebatonError
 
 #: The leader runs those that are installed.
 SERVICES = ("opennebula-gate", "opennebula-flow", "opennebula-hem")
+#: Deadline for followers to apply their logs. A loss is reported only after it.
+APPLIED_WITHIN_S = 120.0
 
 
 def list_unsound(lab: Lab, servers: Sequence[str]) -> list[str]:
@@ -81,5 +83,5 @@ def require_survival(
             with contextlib.suppress(KeyError, OnebatonError):
                 if not list_missing():
                     break
-    wait_for_none(lambda: list_differences(lab, servers, renames), 20)
+    wait_for_none(lambda: list_differences(lab, servers, renames), APPLIED_WITHIN_S)
     return back_s

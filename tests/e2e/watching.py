@@ -36,14 +36,14 @@ class Span:
 class Watch:
     """Looks until told to stop.
 
-    :param lab: the cluster, of both generations' addresses.
+    :param lab: the cluster, with the addresses of all generations.
     """
 
     def __init__(self, lab: Lab) -> None:
         self._lab = lab
         self._stop = threading.Event()
         self._threads = [threading.Thread(target=self._watch_addresses, daemon=True)]
-        for address in (*lab.addresses("a"), *lab.addresses("b")):
+        for address in lab.front_ends():
             thread = threading.Thread(target=self._watch_server, args=(address,), daemon=True)
             self._threads.append(thread)
         #: How often all machines were looked at.
@@ -53,6 +53,7 @@ class Watch:
         self.spans: list[Span] = []
         #: Highest term that a server was seen with, by address.
         self.terms: dict[str, int] = {}
+        self._log_indexes: dict[str, int] = {}
 
     def __enter__(self) -> "Watch":
         for thread in self._threads:
@@ -78,11 +79,7 @@ class Watch:
         Without those two of which one led only for a moment before the other: the vendor's hook
         announces the address for ten seconds before it can be taken away again.
         """
-        names = {
-            address: f"{self._lab.name}-{generation}{number}"
-            for generation in "ab"
-            for number, address in enumerate(self._lab.addresses(generation), start=1)
-        }
+        names = self._lab.container_names()
         spans = sorted(self.spans, key=lambda span: span.begin)
         excused = {
             frozenset((names[one.address], names[other.address]))
@@ -90,6 +87,11 @@ class Watch:
             if other.begin - one.begin < _HOOK_S
         }
         return [held for held in self.holders if frozenset(held) not in excused]
+
+    def lag(self) -> int:
+        """How many records the slowest server that answers is behind the fastest."""
+        indexes = self._log_indexes.copy().values()
+        return max(indexes, default=0) - min(indexes, default=0)
 
     def leaders(self) -> list[str]:
         """Addresses of those that led, in the order in which they began."""
@@ -99,10 +101,13 @@ class Watch:
     def _watch_addresses(self) -> None:
         """Over /proc: no process is started in a machine for it."""
         machines: dict[str, int] = {}
-        asked = 0.0
+        names, asked = self._lab.container_names().values(), 0.0
         while not self._stop.wait(_LOOK_S):
             if time.monotonic() - asked > _NEW_MACHINES_S:
-                machines, asked = running_containers(self._lab.name), time.monotonic()
+                machines = {
+                    name: pid for name, pid in running_containers().items() if name in names
+                }
+                asked = time.monotonic()
             held = tuple(name for name, pid in machines.items() if self._holds(pid))
             self.looks += 1
             if len(held) > 1:
@@ -129,6 +134,9 @@ class Watch:
             said = self._raft(proxy)
             if said is not None:
                 self.terms[address] = max(self.terms.get(address, 0), said["TERM"])
+                self._log_indexes[address] = said["LOG_INDEX"]
+            else:
+                self._log_indexes.pop(address, None)
             if said is not None and said["STATE"] == LEADER:
                 begin, end = begin or time.monotonic(), asked
             elif begin is not None:

@@ -44,7 +44,7 @@ echo 'deb [trusted=yes] file:/srv/packages ./' > /etc/apt/sources.list.d/test.li
 printf 'Package: opennebula*\\nPin: version @VERSION@*\\nPin-Priority: 1001\\n' \
   > /etc/apt/preferences.d/test.pref
 apt-get update -q
-apt-get install -q -y 'opennebula=@VERSION@*'
+apt-get install -q -y 'opennebula=@VERSION@*' @PACKAGES@
 if apt-cache madison opennebula-migration | grep -qF ' @VERSION@'; then
   apt-get install -q -y opennebula-migration
 fi
@@ -217,10 +217,13 @@ def found_zone(lab: Lab, host: SshTarget) -> None:
 
 
 @one_at_a_time("front-end-image")
-def front_end_image(podman: Podman, version: str) -> str:
-    """An image with the packages of a version, made once for each state of them."""
-    name = IMAGE if version == VERSION else f"{IMAGE}-{version}"
-    install = INSTALL.replace("@VERSION@", version)
+def front_end_image(podman: Podman, version: str, packages: Sequence[str] = ()) -> str:
+    """An image with the packages of a version, made once for each state of them.
+
+    :param packages: further packages of Debian.
+    """
+    name = "-".join([IMAGE if version == VERSION else f"{IMAGE}-{version}", *packages])
+    install = INSTALL.replace("@VERSION@", version).replace("@PACKAGES@", " ".join(packages))
     build = PodmanBuild("mmdebstrap:bookworm", podman, CACHE, ListReporter())
     build.prepare()
     base = build.reference
