@@ -14,7 +14,7 @@ from typing import NoReturn
 from onebaton import __version__
 from onebaton.errors import OnebatonError, Status, UsageError, explaining_disk_errors
 from onebaton.util.output import independent_of_readers
-from onebaton.util.signals import handle_signals
+from onebaton.util.signals import handling_signals
 
 #: By task, the first word of each command: its module in ``onebaton.commands``, and its help.
 GROUPS = {
@@ -79,7 +79,6 @@ ADMINISTRATION_TOOLS = ("/usr/local/sbin", "/usr/sbin", "/sbin")
 
 def run() -> NoReturn:
     """Entry point of the installed command."""
-    handle_signals()
     # Plain `su` keeps the PATH of an ordinary user, but podman and mmdebstrap need root's tools.
     path = os.environ.get("PATH", os.defpath).split(os.pathsep)
     os.environ["PATH"] = os.pathsep.join(dict.fromkeys([*path, *ADMINISTRATION_TOOLS]))
@@ -95,7 +94,7 @@ def run() -> NoReturn:
 def main(argv: Sequence[str]) -> int:
     """Carry out a command line, without the program's own name; returns the exit status."""
     try:
-        with explaining_disk_errors():
+        with handling_signals(), explaining_disk_errors():
             return _carry_out(argv)
     except OnebatonError as error:
         from onebaton.report.console import show_error

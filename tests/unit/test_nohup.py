@@ -8,7 +8,7 @@ import pytest
 HANGS_UP = """
 import signal
 from onebaton import main
-main.main = lambda argv: signal.raise_signal(signal.SIGHUP)
+main._carry_out = lambda argv: signal.raise_signal(signal.SIGHUP)
 main.run()
 """
 
@@ -17,4 +17,4 @@ main.run()
 def test_a_hangup_that_is_ignored_stays_ignored(start: str, is_ended: bool):
     argv = [*start.split(), sys.executable, "-c", HANGS_UP]
     done = subprocess.run(argv, capture_output=True, text=True, timeout=60, check=False)
-    assert (done.returncode != 0, "KeyboardInterrupt" in done.stderr) == (is_ended, is_ended)
+    assert (done.returncode != 0, "interrupted" in done.stderr) == (is_ended, is_ended)

@@ -49,10 +49,21 @@ class _Requests:
 _requests = _Requests()
 
 
-def handle_signals() -> None:
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        if signal.getsignal(number) is not signal.SIG_IGN:  # as under nohup
-            signal.signal(number, _requests.handle)
+@contextlib.contextmanager
+def handling_signals() -> Iterator[None]:
+    """Take the signals as requests during one command. An ignored one stays so, as under nohup."""
+    _requests.was_asked, _requests.last_at = False, None
+    before = {
+        number: signal.signal(number, _requests.handle)
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+        if signal.getsignal(number) is not signal.SIG_IGN
+    }
+    try:
+        yield
+    finally:
+        _requests.was_asked = False
+        for number, handler in before.items():
+            signal.signal(number, handler)
 
 
 @contextlib.contextmanager
