@@ -37,6 +37,12 @@ case " sha256:$found " in
         ;;
 esac
 
+# A `podman create` that was killed leaves storage without labels, which keeps the name.
+if "$podman" ps --all --external --no-trunc --format '{{ .Names }} {{ .State }} {{ .ImageID }}' |
+    grep -qixF "$NODE storage ${found%% *}"; then
+    "$podman" rm --force "$NODE" >/dev/null
+fi
+
 # crun 0.17 forbids system calls that are newer than podman's seccomp profile, instead of calling them
 # unknown. Debian 13's tar uses one, fchmodat2, and then cannot unpack a directory.
 try_runtime() {
