@@ -14,6 +14,7 @@ import pytest
 from tests.contract import terraform_provider
 from tests.integration.podman_lab import KEY, PodmanLab, podman_lab, tiny_root
 
+from onebaton import process
 from onebaton.errors import LockedError, RefusedError, StepFailedError
 from onebaton.model.node import NodeSpec, NodeState
 from onebaton.platform.terraform import find_executable
@@ -150,6 +151,17 @@ def test_terraform_killed_half_way_is_repaired_and_living_nodes_stay(lab: Podman
     assert states(lab) == {first.name: NodeState.RUNNING, second.name: NodeState.RUNNING}
     assert instances(lab)[first.name] == before[first.name]
     assert lab.platform.pending([first, second]) == ()
+
+
+def test_the_storage_of_a_killed_podman_does_not_keep_a_nodes_name(lab: PodmanLab, tmp_path):
+    node, settings = lab.spec(1), tmp_path / "containers.conf"
+    # With another database, the container exists only in the storage.
+    settings.write_text(f'[engine]\nstatic_dir = "{tmp_path}"\nlock_type = "file"\n')
+    create = ["podman", "create", "--name", node.name, lab.image_name, "sh"]
+    process.run(create, env={"CONTAINERS_CONF": str(settings)}, timeout_s=60)
+    assert node.name not in lab.ask("ps", "--all", "--format", "{{.Names}}")
+    lab.platform.apply([node])
+    assert states(lab) == {node.name: NodeState.RUNNING}
 
 
 def test_a_lost_state_costs_no_living_node(lab: PodmanLab):
