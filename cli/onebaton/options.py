@@ -32,7 +32,7 @@ SHARED_OPTIONS = {
     "clone list": "json",
     "clone refresh": "version break_lock json",
     "continue": "version cut accept_loss plan until break_lock json",
-    "destroy": "break_lock",
+    "destroy": "accept_loss break_lock",
     "doctor": "clone version accept_loss json",
     "drift": "version json",
     "drill": "break_lock",

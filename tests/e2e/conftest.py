@@ -7,8 +7,11 @@ roll, which leaves the zone on the next release.
 import contextlib
 import fcntl
 import json
+import re
+import shlex
 import shutil
 import signal
+import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
@@ -64,7 +67,7 @@ def lab_of(
         lab.prepare(version=version, scripts=(script,), rollout=rollout)
         for left in ("journal", "rehearsals", "reports"):
             shutil.rmtree(lab.folder / "state" / left, ignore_errors=True)
-        lab.onebaton("destroy", "--yes")
+        remove_machines(lab)
         forget_gone_images(lab)
         try:
             with interrupted_by_sigterm():
@@ -169,12 +172,19 @@ def another() -> Iterator[Lab]:
 
 
 def remove_machines(lab: Lab) -> None:
-    """Destroy them, also while what a killed run had started is still ending."""
-    wait_until(
-        "all machines to be destroyed",
-        lambda: run(lab.command("destroy", "--yes")).status == 0 and not lab.containers(),
-        interval_s=2,
-    )
+    """Destroy them, also while what a killed run had started is still ending.
+
+    If the lab's hand-built machines are gone, what only the nodes have must be given up.
+    """
+    losses: list[str] = []
+
+    def destroy() -> bool:
+        outcome = run(lab.command("destroy", "--yes", *losses))
+        sys.stderr.write(outcome.err)
+        losses.extend(shlex.split(" ".join(re.findall(r"--accept-loss\s+\S+", outcome.err))))
+        return outcome.status == 0 and not lab.containers()
+
+    wait_until("all machines to be destroyed", destroy, interval_s=2)
 
 
 def forget_older_images(lab: Lab, *, keep: int = 1) -> None:

@@ -1,6 +1,8 @@
 """No command destroys the only copy of a disk or an edit."""
 
 import json
+import re
+import shlex
 from collections import Counter
 from unittest import mock
 
@@ -13,6 +15,7 @@ from tests.fakes.simulated.tool import Tool, running_zone
 from tests.simulation.disk_users import digest_of, name_version
 from tests.simulation.playing_sequences import FAULTS, Sequence, play_sequence
 
+from onebaton.context import Context
 from onebaton.errors import DeadlineError, LockedError, RefusedError, UnavailableError
 from onebaton.localfiles.mover import Mover
 from onebaton.localfiles.removal import RemovalGuard
@@ -414,5 +417,9 @@ def test_destroy_gives_no_disk_up_because_such_a_zone_is_silent(tmp_path, monkey
     nodes = [node.spec.name for node in zone.cluster.platform.nodes()]
     undeploy(zone.cluster, nodes[0])
     monkeypatch.setattr(destroy, "observe_once", mock.Mock(side_effect=UnavailableError("silent")))
-    zone.run("destroy", "--yes")
-    assert [*read_disks(zone.cluster).values()] == [{"12": "data"}]
+    monkeypatch.setattr(Context, "find_servers", lambda _: (None, []))
+    assert zone.run("destroy", "--yes") == 4
+    assert read_disks(zone.cluster) == {nodes[0]: {"12": "data"}}
+    remedy = re.findall(r"--accept-loss \S+", zone.err)
+    assert zone.run("destroy", "--yes", *shlex.split(" ".join(remedy))) == 0, zone.err
+    assert not zone.cluster.platform.nodes()

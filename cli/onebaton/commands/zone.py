@@ -255,6 +255,7 @@ def bootstrap(call: Call) -> Answer:
 def destroy(call: Call) -> Answer:
     """Destroy all nodes of the cluster, and the zone with them.
 
-    You confirm by typing the zone's name. In a pipeline, pass --yes instead.
+    You confirm by typing the zone's name. In a pipeline, pass --yes instead. If the zone last ran
+    on your own machines, what only the nodes have is moved there, or needs --accept-loss.
     """
     return Answer(usecases.destroy.destroy_zone(call.obj))
