@@ -9,10 +9,12 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from itertools import pairwise
 from pathlib import Path
+from uuid import uuid4
+from xml.etree import ElementTree as ET
 
 from tests.e2e.running import Outcome, run, wait_until
 from tests.real.administrator import COMMAND_TIMEOUT_S, Administrator
-from tests.real.writers import Writers
+from tests.real.writers import Write, Writers
 from tests.real.zone import TIMEOUT_S, Zone
 from tests.tools.pipelines.cancelling import JOBS, ON_MERGE, Job
 from tests.tools.pipelines.runner import git
@@ -27,18 +29,29 @@ A_STEP, FAILOVER = r"\[\d+/\d+\] ", r"\] (hand over from|cut over to) "
 PAUSE_S = 1.0
 
 
+class GroupWriters(Writers):
+    """Creates security groups: each job would try thousands of new documents before its cut."""
+
+    def _write(self, proxy) -> str | None:
+        name, sent = f"write-{uuid4()}", time.monotonic()
+        answer = proxy.one.secgroup.allocate(self._session, f'NAME = "{name}"')
+        if not answer[0]:
+            return answer[1]
+        self.history.append(Write(answer[1], name, sent, time.monotonic()))
+        return None
+
+
 @dataclass
 class Pipeline:
     """Each job after a kill runs on another runner: a new host name, and nothing in ``local``.
 
-    :ivar measured: a line for each job that was ended.
+    ``measured.txt`` beside the transcript gets a line for each job that was ended.
     """
 
     zone: Zone
     administrator: Administrator
     service: Service
     local: Path
-    measured: list[str]
     system: str = "github"
     _runner: int = 1
     _killed_job_began_at: float | None = None
@@ -54,12 +67,19 @@ class Pipeline:
         for name, content in (("json", (checkout / "plan.json").read_bytes()), ("commit", HEAD)):
             key = ("refs/merge-requests/7/head", "onebaton-cluster-plan", f"plan.{name}")
             self.service.files[key] = content.encode() if isinstance(content, str) else content
-        with Writers(self.zone.estate, vip_hz=5.0) as self._writers:
+        with GroupWriters(self.zone.estate) as self._writers:
             self._wait_for_writes()
             yield
             self.complete()
             self._wait_for_writes()
         self.zone.writes += self._writers.history
+
+    def require_writes(self, address: str) -> None:
+        """This server has every acknowledged write."""
+        estate = self.zone.estate
+        pool = estate.call(estate.endpoint(address), "one.secgrouppool.info", -2, -1, -1)
+        stored = {int(one.findtext("ID")): one.findtext("NAME") for one in ET.fromstring(pool)}
+        assert [write for write in self.zone.writes if stored.get(write.id) != write.name] == []
 
     def complete(self, name: str = ON_MERGE) -> None:
         with self._start(name) as job:
@@ -74,13 +94,14 @@ class Pipeline:
             job.kill() if kills else job.cancel()
             ended_s = time.monotonic() - signalled_at
         self._wait_for_writes()
-        times = [signalled_at, *sorted(write.acknowledged for write in self._writers.history)]
-        later = [moment for moment in times if moment >= signalled_at]
+        times = sorted([signalled_at, *(write.acknowledged for write in self._writers.history)])
+        later = [at for at in times if at >= signalled_at]
         ends = [end for start, end in pairwise(later) if end - start > PAUSE_S]
         what = f"{self.system}, {'killed' if kills else 'cancelled'} {moment}"
         end = f"{'killed' if job.killed_at else 'ended'} after {ended_s:.1f} s"
         pause = f"writes again after {ends[-1] - signalled_at:.1f} s" if ends else "no pause"
-        self.measured.append(f"{what}: {end}; {pause}")
+        with self.administrator.transcript.with_name("measured.txt").open("a") as measured:
+            measured.write(f"{what}: {end}; {pause}\n")
         if job.killed_at is not None:
             self._killed_job_began_at, self._runner = began_at, self._runner + 1
             shutil.rmtree(self.local, ignore_errors=True)
@@ -89,9 +110,9 @@ class Pipeline:
     def _wait_for(self, moment: str, job: Job, leader: str) -> None:
         if moment == "while nodes are created":
             job.running.wait_for_line(A_STEP, timeout_s=TIMEOUT_S)
-            containers = self.zone.estate.containers
-            before = {*containers()}
-            wait_until("a new node", lambda: {*containers()} - before, timeout_s=TIMEOUT_S)
+            running = self.zone.estate.running
+            before = {*running()}
+            wait_until("a new node", lambda: {*running()} - before, timeout_s=TIMEOUT_S)
         elif moment == "before the failover":
             job.running.wait_for_line(FAILOVER, timeout_s=COMMAND_TIMEOUT_S)
         elif moment == "during the failover":
@@ -103,9 +124,11 @@ class Pipeline:
             job.running.wait_for_line(A_STEP, timeout_s=TIMEOUT_S)
 
     def _find_oned(self, address: str) -> Path:
-        """A file that exists as long as this server's process runs."""
+        """A directory that exists as long as this server's process runs."""
         pid = self.zone.estate.sh(address, "pgrep --oldest --exact oned")
-        return self.zone.estate.locate(address, f"/proc/{pid}/exe")
+        process = self.zone.estate.locate(address, f"/proc/{pid}")
+        assert process.exists()
+        return process
 
     @contextmanager
     def _start(self, name: str) -> Iterator[Job]:

@@ -9,7 +9,7 @@ import pytest
 from tests.e2e.conftest import wait_whole
 from tests.real.administrator import Administrator
 from tests.real.estate import HAND_BUILT, Estate
-from tests.real.hand_built import build_zone
+from tests.real.hand_built import SHARED, build_zone
 from tests.real.lab import CATALOGUE, LOGS, built_estate
 from tests.real.packages import LATEST, Packages
 from tests.real.pipelines.object_store import ObjectStore, serving_objects
@@ -21,8 +21,10 @@ from tests.tools.pipelines.service import Service, serving
 pytestmark = pytest.mark.timeout(3600)
 
 
-class PlainEstate(Estate):
+class HostingEstate(Estate):
     has_fireedge = False
+    hosts_nodes = True
+    write_rates_hz = (5.0, 0.5)
 
 
 @pytest.fixture(scope="module")
@@ -34,7 +36,7 @@ def store(tmp_path_factory) -> Iterator[ObjectStore]:
 @pytest.fixture(scope="module")
 def estate(packages: Packages, store: ObjectStore) -> Iterator[Estate]:
     """The catalogue returns to the lab's directory, which keeps the images for the next run."""
-    with built_estate(build_zone, packages, LOGS / "test_cancelled", PlainEstate) as made:
+    with built_estate(build_zone, packages, LOGS / "test_cancelled", HostingEstate) as made:
         store.upload(made.folder / "state", CATALOGUE)
         yield made
         store.download(made.folder / "state", CATALOGUE)
@@ -45,11 +47,12 @@ def pipeline(
     zone: Zone, administrator: Administrator, store: ObjectStore, tmp_path_factory
 ) -> Iterator[Pipeline]:
     local = tmp_path_factory.mktemp("runner") / "local"
-    administrator.adopt()
+    administrator.adopt("--version", LATEST)
+    administrator.install_podman(*zone.estate.addresses(HAND_BUILT))
     administrator.accept_proposals()
-    administrator.choose_release(LATEST)
     administrator.sync_drivers(sync=False)
     with administrator.edit() as settings:
+        assert settings["platform"]["hosts"] == zone.estate.addresses(HAND_BUILT)
         settings.update(store.settings, local=str(local))
         del settings["verify"], settings["backup"]
     checkout = create_repository(tmp_path_factory.mktemp("repository"), "cluster.yaml")
@@ -57,8 +60,7 @@ def pipeline(
     with serving(Service(checkout, tokens)) as service:
         merge = {"iid": 7, "sha": HEAD, "target_branch": "main", "state": "merged"}
         service.pulls.append(merge | {"merge_commit_sha": git(checkout, "rev-parse", "HEAD")})
-        yield (made := Pipeline(zone, administrator, service, local, []))
-    (LOGS / "test_cancelled/measured.txt").write_text("\n".join(made.measured) + "\n")
+        yield Pipeline(zone, administrator, service, local)
 
 
 def cancel_around_the_failover(pipeline: Pipeline) -> None:
@@ -74,14 +76,16 @@ def cancel_around_the_failover(pipeline: Pipeline) -> None:
 def require_complete(pipeline: Pipeline, generation: str) -> None:
     estate = pipeline.zone.estate
     wait_whole(estate, generation, timeout_s=TIMEOUT_S)
-    pipeline.zone.require_writes(estate.addresses(generation))
+    for address in estate.addresses(generation):
+        pipeline.require_writes(address)
     pipeline.administrator.onebaton("plan")
 
 
-def add_volume(administrator: Administrator, directory) -> None:
+def add_volume(administrator: Administrator, name: str) -> None:
     """A change that needs new nodes, but no new image."""
+    (administrator.estate.folder / "storage" / name).mkdir()
     with administrator.edit() as settings:
-        settings["platform"].setdefault("volumes", []).append(f"{directory}:/mnt/{directory.name}")
+        settings["platform"]["volumes"].append(f"{SHARED}/{name}:/mnt/{name}")
 
 
 def test_github_cancels_and_kills_a_cut_over(pipeline: Pipeline):
@@ -103,16 +107,16 @@ def test_gitlab_cancels_a_cut_over(pipeline: Pipeline):
 
 
 @pytest.mark.parametrize(("system", "generation"), [("github", "b"), ("gitlab", "a")])
-def test_a_roll_is_cancelled(pipeline: Pipeline, tmp_path, system: str, generation: str):
-    add_volume(pipeline.administrator, tmp_path)
+def test_a_roll_is_cancelled(pipeline: Pipeline, system: str, generation: str):
+    add_volume(pipeline.administrator, system)
     with pipeline.merged(system):
         cancel_around_the_failover(pipeline)
     require_complete(pipeline, generation)
 
 
-def test_a_roll_is_killed_during_its_failover(pipeline: Pipeline, tmp_path):
-    add_volume(pipeline.administrator, tmp_path)
+def test_a_roll_is_killed_during_its_failover(pipeline: Pipeline):
+    add_volume(pipeline.administrator, "killed")
     with pipeline.merged("gitlab"):
         pipeline.interrupt("during the failover", kills=True)
     require_complete(pipeline, "b")
-    pipeline.zone.cloud.require_working()
+    pipeline.zone.cloud.deploy_vm()
