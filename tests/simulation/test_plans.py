@@ -174,6 +174,25 @@ def test_a_cut_over_is_carried_out_as_planned_and_gone_on_with(tmp_path, monkeyp
         assert_served_by_the_new(cluster, goal_of())
 
 
+@pytest.mark.parametrize("leader", [0, 1, 2])
+def test_one_run_completes_a_plan_after_the_old_servers_have_restarted(
+    tmp_path, monkeypatch, capsys, leader: int
+):
+    """Whichever of them is elected."""
+    cluster = running_zone(desired(3), leader=leader)
+    zone = commands(tmp_path, cluster, monkeypatch, capsys)
+    zone.add_image(NEXT)
+    zone.edit("version: 6.10.5", "version: 7.4.0")
+    rehearse(zone)
+    zone.planned("--accept-loss", "document_pool")
+    zone.killed(*carry_out(zone), at="after freeze z-a3")
+    cluster.clock.sleep(120.0)
+    assert cluster.leader.machine.startswith("z-a")
+    assert zone.run("rollout", "--reviewed") == 0, zone.err
+    assert_served_by_the_new(cluster, goal_of())
+    zone.refused("rollout", "--reviewed", naming="no rollout is unfinished")
+
+
 def rehearse(zone: Commands, *, began_at: float = 900.0) -> None:
     """A rehearsal that proved the stand-by is kept."""
     key = key_of(f"2026112{began_at:g}-7.4.0")

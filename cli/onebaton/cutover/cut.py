@@ -30,6 +30,10 @@ from onebaton.rollout.steps.proof import leads
 from onebaton.rollout.steps.step import preparing, require_leads
 
 
+class AbandonedCutError(StepFailedError):
+    """A killed run's cut was rolled back. The zone is sound, so a new cut may begin."""
+
+
 class Cut:
     """Begins a cut, or continues that of a killed run from the phase that it is in."""
 
@@ -47,7 +51,7 @@ class Cut:
             Phase.OLD_STOPPING: self.execute_cut,
             Phase.RELEASED: self.promote_again,
             Phase.NEW_LEADS: self.finish,
-            Phase.ABANDONED: abort,
+            Phase.ABANDONED: partial(abort, kind=AbandonedCutError),
             Phase.BOTH_MAY_LEAD: abort,
             Phase.BOTH_HAVE_LED: partial(self._refuse_to_choose, reason),
             Phase.NEW_MASKED: abort,
@@ -137,8 +141,10 @@ class Cut:
             "the new generation, or `onebaton rollback --discard-writes` to keep the old one.",
         )
 
-    def _abort(self, error: OnebatonError) -> NoReturn:
-        self._roll_back(error, never_released=self.downtime.record.cut_index is None)
+    def _abort(
+        self, error: OnebatonError, kind: type[StepFailedError] = StepFailedError
+    ) -> NoReturn:
+        self._roll_back(error, never_released=self.downtime.record.cut_index is None, kind=kind)
 
     @contextmanager
     def _rolling_back_on_error(self, *, never_released: bool) -> Iterator[None]:
@@ -147,10 +153,17 @@ class Cut:
         except OnebatonError as error:
             self._roll_back(error, never_released=never_released)
 
-    def _roll_back(self, error: OnebatonError, *, never_released: bool) -> NoReturn:
+    def _roll_back(
+        self,
+        error: OnebatonError,
+        *,
+        never_released: bool,
+        kind: type[StepFailedError] = StepFailedError,
+    ) -> NoReturn:
         """Stop the new server, restart the old generation, and raise an error that reports it.
 
         :param never_released: the new server never had a server list with which it can win.
+        :param kind: of the error, if the old generation serves again.
         :raises LockedError: if another run took the lock while this one was stalled (its machine
             was suspended). The new server may be serving.
         """
@@ -167,7 +180,7 @@ class Cut:
                 or "Run the same command again to finish the cut-over or roll it back.",
             ) from error
         self.method.discard()
-        raise StepFailedError(
+        raise kind(
             f"the cut-over failed and was rolled back; the old generation serves: {error.message}",
             details=error.details,
             resolution=error.resolution

@@ -8,6 +8,7 @@ from dataclasses import replace
 from functools import partial
 
 from onebaton.context import Context
+from onebaton.cutover.cut import AbandonedCutError
 from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.planner import PlanView, plan_roll
 from onebaton.renewal.step import STEP_ID as RENEWAL
@@ -63,6 +64,15 @@ def roll_out(given: Context, show_plan: Callable[[PlanView], None] | None = None
 
     :param show_plan: with it, a plan that was not reviewed is shown and has to be confirmed.
     """
+    try:
+        return _roll_out_once(given, show_plan)
+    except AbandonedCutError as error:
+        given.reporter.warn(f"{error.message}; the rollout begins a new cut")
+    with given.derive() as again:
+        return _roll_out_once(again, show_plan)
+
+
+def _roll_out_once(given: Context, show_plan: Callable[[PlanView], None] | None) -> ReportView:
     file = plan_file.read(given.options.plan) if given.options.plan else None
     if file is not None and isinstance(file.artefact, RollbackArtefact):
         return apply_revert(given, file)
