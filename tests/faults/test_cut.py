@@ -238,14 +238,10 @@ def test_killed_in_the_outage_and_not_run_again(cut: Trial):
         leader = lab.leader()
         assert leader in lab.addresses(generation)
         lab.require_none_lost([leader], seen.traffic)
-        if version == OLD:
-            with rollout(cut, config=brief) as command:
-                told(command.finish(), FAILED, TAKEN_BACK, "its run died")
-        else:
-            lab.onebaton("rollout")
-            wait_whole(lab, "b")
-            lab.onebaton("rollback", "--yes")
-            wait_whole(lab, "a")
+        lab.onebaton("rollout")
+        wait_whole(lab, "b")
+        lab.onebaton("rollback", "--yes")
+        wait_whole(lab, "a")
 
 
 def test_killed_at_every_transition_it_is_cut_over(cut: Trial):

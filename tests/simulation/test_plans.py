@@ -186,7 +186,8 @@ def test_one_run_completes_a_plan_after_the_old_servers_have_restarted(
     rehearse(zone)
     zone.planned("--accept-loss", "document_pool")
     zone.killed(*carry_out(zone), at="after freeze z-a3")
-    cluster.clock.sleep(120.0)
+    for _ in range(120):
+        cluster.clock.sleep(1.0)
     assert cluster.leader.machine.startswith("z-a")
     assert zone.run("rollout", "--reviewed") == 0, zone.err
     assert_served_by_the_new(cluster, goal_of())
