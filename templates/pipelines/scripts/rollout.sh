@@ -18,7 +18,8 @@ newest before.json
 [ "${ONEBATON_BREAK_LOCK:-}" != true ] || set -- "$@" --break-lock
 status=0
 logged rollout.log onebaton "$@" || status=$?
-newest report.json
+# A cancelled job has only seconds left, and its report is kept with the state anyway.
+"$is_cancelled" || newest report.json
 
 case $status in
   0) outcome="finished" ;;

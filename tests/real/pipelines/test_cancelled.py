@@ -56,7 +56,7 @@ def pipeline(
         settings.update(store.settings, local=str(local))
         del settings["verify"], settings["backup"]
     checkout = create_repository(tmp_path_factory.mktemp("repository"), "cluster.yaml")
-    tokens = {("PRIVATE-TOKEN", TOKEN): "bot", ("JOB-TOKEN", TOKEN): "job"}
+    tokens = {("PRIVATE-TOKEN", TOKEN): "bot", ("JOB-TOKEN", TOKEN): "bot"}
     with serving(Service(checkout, tokens)) as service:
         merge = {"iid": 7, "sha": HEAD, "target_branch": "main", "state": "merged"}
         service.pulls.append(merge | {"merge_commit_sha": git(checkout, "rev-parse", "HEAD")})
