@@ -61,7 +61,7 @@ def changed_zone(artefact: Artefact, seen: Waypoint, *, fresh: bool) -> list[Dev
     """
     foreseen = artefact.waypoints[:1] if fresh else artefact.waypoints
     first, is_cut_over = foreseen[0], any(_parts(s.id)[0] == "cut-over" for s in artefact.steps)
-    if is_cut_over and not fresh and seen.leader in (server.name for server in first.members):
+    if is_cut_over and not fresh and seen.leader in {server.name for server in first.members}:
         # After a cut that was rolled back, any old server may lead. The steps are the same.
         seen = replace(seen, leader=first.leader)
     return min((list(_between(zone, seen)) for zone in foreseen), key=len)

@@ -63,13 +63,16 @@ def pipeline(
         yield Pipeline(zone, administrator, service, local)
 
 
-def cancel_around_the_failover(pipeline: Pipeline) -> None:
-    estate = pipeline.zone.estate
-    former = estate.leader()
+def cancel_before_the_failover(pipeline: Pipeline) -> None:
+    former = pipeline.zone.estate.leader()
     pipeline.interrupt("before the failover")
-    assert estate.leader() == former
+    assert pipeline.zone.estate.leader() == former
+
+
+def cancel_during_and_after_it(pipeline: Pipeline, generation: str) -> None:
+    estate = pipeline.zone.estate
     pipeline.interrupt("during the failover")
-    assert estate.leader() not in (former, None)
+    assert estate.leader() in estate.addresses(generation)
     pipeline.interrupt("after the failover")
 
 
@@ -92,16 +95,18 @@ def test_github_cancels_and_kills_a_cut_over(pipeline: Pipeline):
     estate = pipeline.zone.estate
     with pipeline.merged("github"):
         pipeline.interrupt("while nodes are created", kills=True)
+        cancel_before_the_failover(pipeline)
         pipeline.interrupt("during the failover", kills=True)
         assert estate.leader() in estate.addresses(HAND_BUILT)
-        cancel_around_the_failover(pipeline)
+        cancel_during_and_after_it(pipeline, "a")
     require_complete(pipeline, "a")
 
 
 def test_gitlab_cancels_a_cut_over(pipeline: Pipeline):
     pipeline.complete("rollback")
     with pipeline.merged("gitlab"):
-        cancel_around_the_failover(pipeline)
+        cancel_before_the_failover(pipeline)
+        cancel_during_and_after_it(pipeline, "a")
     require_complete(pipeline, "a")
     pipeline.complete("finalize")
 
@@ -110,7 +115,8 @@ def test_gitlab_cancels_a_cut_over(pipeline: Pipeline):
 def test_a_roll_is_cancelled(pipeline: Pipeline, system: str, generation: str):
     add_volume(pipeline.administrator, system)
     with pipeline.merged(system):
-        cancel_around_the_failover(pipeline)
+        cancel_before_the_failover(pipeline)
+        cancel_during_and_after_it(pipeline, generation)
     require_complete(pipeline, generation)
 
 
