@@ -125,7 +125,7 @@ class Pipeline:
 
     def _find_oned(self, address: str) -> Path:
         """A directory that exists as long as this server's process runs."""
-        pid = self.zone.estate.sh(address, "pgrep --oldest --exact oned").strip()
+        pid = self.zone.estate.sh(address, "systemctl show --value -p MainPID opennebula").strip()
         process = self.zone.estate.locate(address, f"/proc/{pid}")
         assert process.exists()
         return process
