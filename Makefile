@@ -38,7 +38,7 @@ until = $(if $(UNTIL),--until $(UNTIL))
 .PHONY: help setup check bake plan rehearse rollout continue rollback finalize status doctor drift \
     verify demo test test-faults test-kvm test-vm-host test-real test-schedules test-raft unit lint bench docs release \
     clean needs-python needs-operator needs-bake needs-demo needs-unit needs-lint needs-docs \
-    needs-release lock test-zones test-nodes test-platforms test-tools
+    needs-release lock test-zones test-nodes test-platforms test-tools test-demo
 # Two installations must not run at once.
 .NOTPARALLEL:
 
@@ -166,6 +166,9 @@ test-platforms: setup ## Test Packer, Terraform and S3 with podman, libvirt and 
 
 test-tools: setup ## Test the pipelines, restic, the HTML report, the manual's site and the wheel
 	@$(BIN)/pytest tests/tools -n 2 $(USUAL)
+
+test-demo: demo ## Run the demo, and then destroy its zone
+	@$(ONEBATON) destroy --yes --config .cache/demo/cluster.yaml
 
 test-faults: setup ## Inject real faults into two local zones, then run the tests marked `long`
 	@$(SETUP) runners
