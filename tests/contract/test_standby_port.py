@@ -158,8 +158,8 @@ def assert_nothing_is_released(lab: NodeLab, problem: str) -> None:
 def test_every_method_is_called_on_an_unreachable_machine():
     ports = (Copies, StandBy, SingleFrontEnd, AutoRestart, Databases)
     methods = {name for port in ports for name in dir(port) if not name.startswith("_")}
-    # That one only warns.
-    assert methods == {*CALLS, "keeping_in_sync"}
+    # These two raise no error.
+    assert methods == {*CALLS, "keeping_in_sync", "postponing"}
 
 
 @pytest.mark.parametrize("method", CALLS)

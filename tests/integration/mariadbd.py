@@ -91,6 +91,7 @@ def mariadb_servers(folder: Path, count: int) -> Iterator[list[Path]]:
         for number in range(count):
             data = folder / f"data{number}"
             new_data(data)
+            (temporary := folder / f"tmp{number}").mkdir()
             sockets.append(folder / f"s{number}")
             servers.append(
                 subprocess.Popen(
@@ -98,6 +99,8 @@ def mariadb_servers(folder: Path, count: int) -> Iterator[list[Path]]:
                         *("mariadbd", "--no-defaults", f"--datadir={data}", "--skip-networking"),
                         *(f"--socket={sockets[-1]}", "--innodb-buffer-pool-size=32M"),
                         "--innodb-log-file-size=16M",
+                        # At its start, a server deletes all temporary tables in this directory.
+                        f"--tmpdir={temporary}",
                         *(f"--pid-file={folder}/p{number}", "--user=root"),
                     ],
                     stdout=subprocess.DEVNULL,

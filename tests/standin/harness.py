@@ -147,7 +147,7 @@ def new_data(folder: Path) -> None:
                 [
                     _program("mariadb-install-db", package="mariadb-server-core"),
                     *("--no-defaults", f"--datadir={made / 'new'}", "--skip-test-db"),
-                    *("--innodb-log-file-size=16M", *_owner()),
+                    *("--innodb-log-file-size=16M", f"--tmpdir={made}", *_owner()),
                     "--auth-root-authentication-method=normal",
                 ],
                 capture_output=True,
@@ -179,6 +179,8 @@ def mariadb() -> Iterator[MariaDB]:
                     server,
                     "--no-defaults",
                     f"--datadir={folder / 'd'}",
+                    # At its start, a server deletes all temporary tables in this directory.
+                    f"--tmpdir={folder}",
                     f"--socket={folder / 's'}",
                     f"--pid-file={folder / 'p'}",
                     "--skip-networking",
