@@ -10,9 +10,6 @@ from tests.e2e.lab import Lab, Members
 from tests.e2e.traffic import SERVICE_TYPE, Traffic
 from tests.e2e.watching import Watch
 
-#: Records. On a busy machine, a follower that is further behind catches up only with fewer writes.
-MAX_LAG = 200
-
 
 @dataclass(frozen=True)
 class Clients:
@@ -25,19 +22,23 @@ class Clients:
 
 @contextmanager
 def clients(lab: Lab) -> Iterator[Clients]:
-    """Writers of every pool; some of them hammer the servers of today wherever they are."""
+    """Writers of every pool; some of them hammer the servers of today wherever they are.
+
+    The rates leave two cores enough time for six servers and onebaton.
+    """
     serving = sorted(lab.servers().values())
     traffic = lab.traffic(
         document_type=SERVICE_TYPE,
-        vip_writes_hz=15.0,
-        member_writes_hz=3.0,
-        reads_hz=2.0,
+        vip_writes_hz=4.0,
+        member_writes_hz=1.0,
+        reads_hz=1.0,
         hammered=serving,
+        hammer_hz=1.0,
     )
-    churn = Churn(lab.session, lab.vip, Members(lab).endpoints)
+    churn = Churn(lab.session, lab.vip, Members(lab).endpoints, hz=2.5)
     with ExitStack() as stack:
         watch = stack.enter_context(Watch(lab))
-        traffic.must_slow_down = churn.must_slow_down = lambda: watch.lag() > MAX_LAG
+        traffic.must_slow_down = churn.must_slow_down = watch.is_a_server_behind
         churn.start()
         stack.callback(churn.stop)
         traffic.start()

@@ -66,6 +66,7 @@ def demo() -> int:
         heading(f"Upgrading to {NEW} under write load")
         LAB.onebaton("plan", "--version", NEW, status=3)
         with Watch(LAB) as watch:
+            traffic.must_slow_down = watch.is_a_server_behind
             LAB.onebaton("rollout", "--version", NEW)
         time.sleep(3)
     finally:

@@ -24,8 +24,7 @@ SERVICE_TYPE = 100
 #: As little as a service's body can hold; other documents do not mind it.
 DOCUMENT = '<TEMPLATE><NAME>{}</NAME><BODY>{{"roles":[]}}</BODY></TEMPLATE>'
 
-#: How often somebody writes who does not care who the leader is.
-HAMMER_HZ = 3.0
+#: How long a client pauses before each call while it must slow down.
 SLOW_PAUSE_S = 2.0
 
 
@@ -144,6 +143,7 @@ class Traffic(Clients):
         member_writes_hz: float = 8.0,
         reads_hz: float = 1.0,
         hammered: Sequence[str] = (),
+        hammer_hz: float = 3.0,
         document_type: int = DOCUMENT_TYPE,
     ) -> None:
         super().__init__(session, vip, members)
@@ -151,7 +151,7 @@ class Traffic(Clients):
         self._vip_writers = vip_writers
         self._member_writes_hz = member_writes_hz
         self._reads_hz = reads_hz
-        self._hammered = hammered
+        self._hammered, self._hammer_hz = hammered, hammer_hz
         self._listed: tuple[str, ...] = ()
         self.document_type = document_type
         self._number = 0
@@ -184,7 +184,11 @@ class Traffic(Clients):
         self._spawn(self._read_members)
         for endpoint in self._hammered:
             self._spawn(
-                self._pace, HAMMER_HZ, partial(str, endpoint), self._write, self.writes[endpoint]
+                self._pace,
+                self._hammer_hz,
+                partial(str, endpoint),
+                self._write,
+                self.writes[endpoint],
             )
 
     def stored(self, pool: ET.Element) -> dict[int, str]:

@@ -16,6 +16,8 @@ from tests.e2e.traffic import DeadlineTransport
 
 _LOOK_S = 0.1
 _NEW_MACHINES_S = 2.0
+#: Records; well below `max_lag_records`, beyond which onebaton refuses a failover.
+_MAX_LAG = 20
 #: For so long the hook of a new leader runs at most.
 _HOOK_S = 12.0
 
@@ -88,10 +90,10 @@ class Watch:
         }
         return [held for held in self.holders if frozenset(held) not in excused]
 
-    def lag(self) -> int:
-        """How many records the slowest server that answers is behind the fastest."""
+    def is_a_server_behind(self) -> bool:
+        """Whether the slowest server that answers needs fewer writes to catch up."""
         indexes = self._log_indexes.copy().values()
-        return max(indexes, default=0) - min(indexes, default=0)
+        return max(indexes, default=0) - min(indexes, default=0) > _MAX_LAG
 
     def leaders(self) -> list[str]:
         """Addresses of those that led, in the order in which they began."""
