@@ -12,6 +12,7 @@ from pathlib import Path
 from uuid import uuid4
 from xml.etree import ElementTree as ET
 
+from tests.e2e.conftest import wait_whole
 from tests.e2e.running import Outcome, run, wait_until
 from tests.real.administrator import COMMAND_TIMEOUT_S, Administrator
 from tests.real.writers import Write, Writers
@@ -74,8 +75,25 @@ class Pipeline:
             self._wait_for_writes()
         self.zone.writes += self._writers.history
 
-    def require_writes(self, address: str) -> None:
-        """This server has every acknowledged write."""
+    def cancel_before_the_failover(self) -> None:
+        former = self.zone.estate.leader()
+        self.interrupt("before the failover")
+        assert self.zone.estate.leader() == former
+
+    def cancel_during_and_after_it(self, generation: str) -> None:
+        """``generation`` is that of the new nodes."""
+        self.interrupt("during the failover")
+        assert self.zone.estate.leader() in self.zone.estate.addresses(generation)
+        self.interrupt("after the failover")
+
+    def require_complete(self, generation: str) -> None:
+        """Each of its servers has every acknowledged write, and nothing is left to do."""
+        wait_whole(self.zone.estate, generation, timeout_s=TIMEOUT_S)
+        for address in self.zone.estate.addresses(generation):
+            self._require_writes(address)
+        self.administrator.onebaton("plan")
+
+    def _require_writes(self, address: str) -> None:
         estate = self.zone.estate
         pool = estate.call(estate.endpoint(address), "one.secgrouppool.info", -2, -1, -1)
         stored = {int(one.findtext("ID")): one.findtext("NAME") for one in ET.fromstring(pool)}
