@@ -245,6 +245,7 @@ def _problems(key: str, image: Image) -> Sequence[str]:
     if _key(IMAGES, image.name) != key:
         problems.append(f"name: this is the entry of another image, {image.name}")
     texts = {**asdict(image), **asdict(image.schema)}
+    del texts["registry"]
     problems += [f"{field}: must not be empty" for field, text in texts.items() if not text]
     try:
         has_zone = datetime.fromisoformat(image.built_at).tzinfo is not None

@@ -25,6 +25,7 @@ class Image:
 
     :param name: a container image's tag or an AMI's name; unique to each bake.
     :param digest: identifies the content: ``sha256:…``, or an AMI's id.
+    :param registry: its reference by digest in an OCI registry; empty if it was not pushed.
     """
 
     name: str
@@ -36,6 +37,7 @@ class Image:
     recipe_digest: str
     built_at: str
     packer_version: str
+    registry: str = ""
 
     @property
     def short(self) -> str:
