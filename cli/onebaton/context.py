@@ -134,7 +134,8 @@ class Context(contextlib.ExitStack):
                     f"there is no clone {given.clone!r} here",
                     resolution="List the clones: onebaton clone list",
                 )
-            config = load(own, version=given.version)
+            section = config.configuration and config.configuration.without_secret_files()
+            config = load(own, version=given.version).model_copy(update={"configuration": section})
         withhold_secret_env(*dict(secrets_in(config)).values())
         return config
 
@@ -399,7 +400,13 @@ class Context(contextlib.ExitStack):
 
     def _open_platform(self) -> Platform:
         return make_platform(
-            self.config, self.reporter, self.clock, lambda: self.ssh, self, lock=self._lock
+            self.config,
+            self.reporter,
+            self.clock,
+            lambda: self.ssh,
+            self,
+            lock=self._lock,
+            read_secret=self.read_secret,
         )
 
     @cached_property

@@ -142,10 +142,20 @@ class Platform(Protocol):
         :raises UnavailableError: if the key is not known, or not yet: the machine may still boot.
         """
 
-    def image_present(self, image: Image) -> bool: ...
+    def image_present(self, image: Image) -> bool:
+        """Whether nodes can be created from it. A pushed image is pulled if that is necessary.
+
+        :raises UnavailableError: if the registry does not deliver it, for whatever reason.
+        """
+
+    def publish_image(self, image: Image) -> Image:
+        """Push it to the configured registry, if any, and return it with ``registry``."""
 
     def remove_image(self, image: Image) -> None:
-        """Remove an image and its resources, if it exists; RefusedError if it is still in use."""
+        """Remove an image and its resources, if it exists; RefusedError if it is still in use.
+
+        A registry keeps its copy.
+        """
 
     def route_vip(self, vip: str, address: str, *, is_rollback: bool) -> bool:
         """Route a virtual IP to the front-end without Raft at ``address``. Idempotent.

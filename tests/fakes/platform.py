@@ -123,6 +123,9 @@ class FakePlatform:
     def image_present(self, image: Image) -> bool:
         return self.images.get(image.name) == image.digest
 
+    def publish_image(self, image: Image) -> Image:
+        return image
+
     def remove_image(self, image: Image) -> None:
         users = [n.spec.name for n in self.nodes() if n.spec.image == image.name]
         if users:

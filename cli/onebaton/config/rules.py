@@ -183,6 +183,11 @@ def _repository_login(config: ClusterConfig) -> Iterator[Conflict]:
         yield "image.repository.login", "applies only to a remote repository"
 
 
+def _registry_of_podman(config: ClusterConfig) -> Iterator[Conflict]:
+    if config.image.registry is not None and not isinstance(config.platform, PodmanConfig):
+        yield "image.registry", f"needs the platform podman, not {config.platform.kind}"
+
+
 def _packages_of_release(config: ClusterConfig) -> Iterator[Conflict]:
     for key, name in entries("image.packages", config.image.packages):
         if is_removed(name, config.image.version):
@@ -293,6 +298,7 @@ RULES: tuple[Callable[[ClusterConfig], Iterator[Conflict]], ...] = (
     _repository_key,
     _repository_components,
     _repository_login,
+    _registry_of_podman,
     _packages_of_release,
     _base_of_repository,
     _one_fate,

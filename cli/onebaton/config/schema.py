@@ -22,6 +22,7 @@ from onebaton.config.inventory import InventoryConfig, VerifyConfig
 from onebaton.config.kvm import KvmConfig
 from onebaton.config.overlay import OverlayConfig
 from onebaton.config.podman import PodmanConfig
+from onebaton.config.registry import RegistryConfig
 from onebaton.config.repository import RepositoryConfig
 from onebaton.config.ssh_key import read_public_key
 from onebaton.config.types import (
@@ -177,6 +178,7 @@ class ImageConfig(Section):
     repository names (.../Debian/13), otherwise Debian 12. On aws, use platform.source_ami."""
     scripts: Many[ExistingFile] = ()
     """Additional provisioning scripts, run in this order at the end of the bake."""
+    registry: RegistryConfig | None = None
 
     def distribution_of(self, base: str) -> Distribution:
         """The system of a base or source AMI: by its name, or else that of the repository."""

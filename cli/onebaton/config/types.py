@@ -225,6 +225,9 @@ _INSTANCE_TYPE = "must be an instance type, such as m6i.large"
 _AWS_OWNER = "must be an account id (12 digits), self or amazon"
 _HOST = "must be a host name or an IPv4 address; the user and the port go into platform.ssh"
 _TAG = "must be a tag key: up to 128 letters, digits and _.:/=+@-"
+_REGISTRY = "must be HOST[:PORT]/PATH without a tag, such as registry.example.org/cloud/opennebula"
+#: podman takes a first part without a dot or a port for a path on Docker Hub.
+_REGISTRY_HOST = r"[a-z0-9-]+((\.[a-z0-9-]+)+(:\d{1,5})?|:\d{1,5})"
 _DATABASE = _match(r"^[A-Za-z0-9_]+$", "must contain only letters, digits and underscores")
 
 Line = Annotated[str, _match(r"^[^\n]+$", "must be one line of text")]
@@ -238,6 +241,9 @@ DatabaseName = Annotated[str, _DATABASE, Field(max_length=64)]
 DatabaseUser = Annotated[str, _DATABASE, Field(max_length=32)]
 HookWord = Annotated[str, _match(r'^[^\s"\\]+$', _HOOK_WORD)]
 Volume = Annotated[str, _match(r"^/[^:,\n]*:/[^:,\n]+(:r[ow])?$", _VOLUME)]
+RegistryPath = Annotated[
+    str, _match(rf"^{_REGISTRY_HOST}(/[a-z0-9]+((\.|__?|-+)[a-z0-9]+)*)+$", _REGISTRY)
+]
 Duration = Annotated[str, _match(r"^[1-9]\d{0,4}[mhdw]$", _DURATION)]
 ParameterName = Annotated[str, _match(r"^[A-Za-z0-9_.:/-]{1,2048}$", _PARAMETER)]
 SecretName = Annotated[

@@ -14,6 +14,7 @@ from onebaton.platform.module import ModulePlatform
 from onebaton.platform.podman.adapter import PodmanPlatform
 from onebaton.platform.podman.hosts.adapter import HostedPodmanPlatform
 from onebaton.platform.podman.images import Podman, PodmanBuild
+from onebaton.platform.podman.registry import ReadSecret, Registry
 from onebaton.platform.terraform import ClusterLock, S3Backend
 from onebaton.platform.vm.disk_trial import Qemu
 from onebaton.platform.vm.disks import DIRECTORY, DiskBuild
@@ -34,6 +35,7 @@ def make_platform(
     connections: ExitStack,
     *,
     lock: ClusterLock,
+    read_secret: ReadSecret,
 ) -> Platform:
     """Build the adapter of the configured platform.
 
@@ -42,11 +44,15 @@ def make_platform(
     settings, clone = config.platform, config.clone
     fence = clone if clone is not None and clone.fence == "platform" else None
     if isinstance(settings, PodmanConfig):
+        podman, registry = Podman(config.local_directory / "podman"), None
+        if (wanted := config.image.registry) is not None:
+            registry = Registry(wanted, podman, reporter, read_secret, config.deadline_factor)
         common: dict[str, Any] = {
             "network": config.network,
             "settings": settings,
             "deadline_factor": config.deadline_factor,
-            "podman": Podman(config.local_directory / "podman"),
+            "podman": podman,
+            "registry": registry,
             "lock": lock,
             **_common_arguments(config, reporter, clock),
         }

@@ -483,6 +483,9 @@ class TerraformPlatform(ABC):
     def image_present(self, image: Image) -> bool:
         return self._image_problem(image.name, image.digest) is None
 
+    def publish_image(self, image: Image) -> Image:
+        return image
+
     def route_vip(self, vip: str, address: str, *, is_rollback: bool) -> bool:  # noqa: ARG002 - only aws routes
         return False
 

@@ -9,7 +9,7 @@ import json
 import os
 import secrets
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 
@@ -36,6 +36,7 @@ from onebaton.platform.podman.inventory import (
     parse_networks,
     take_inventory,
 )
+from onebaton.platform.podman.registry import Registry
 from onebaton.platform.terraform import Resource
 from onebaton.process import Completed
 
@@ -188,6 +189,7 @@ class PodmanPlatform(TerraformPlatform):
     network: schema.NetworkConfig
     settings: PodmanConfig
     podman: Podman
+    registry: Registry | None = None
     fenced: bool = False
     deadline_factor: float = 1.0
 
@@ -227,6 +229,33 @@ class PodmanPlatform(TerraformPlatform):
             )
         return " ".join(shown.stdout.split()[:2])
 
+    def image_present(self, image: Image) -> bool:
+        return super().image_present(image) or self._pull(image)
+
+    def publish_image(self, image: Image) -> Image:
+        registry = self.registry
+        if registry is None or image.registry == registry.locate(image):
+            return image
+        if self._image_problem(image.name, image.digest) and self._pull(image):
+            return replace(image, registry=registry.locate(image))  # a mirror has it already
+        self._require_local(image)
+        return registry.push(image)
+
+    def _pull(self, image: Image) -> bool:
+        """Return whether there is a registry to pull it from."""
+        if self.registry is None or not image.registry:
+            return False
+        self.registry.pull(image)
+        return True
+
+    def _require_local(self, image: Image) -> None:
+        if self._local_image_problem(image.name, image.digest) and not self._fetch(image):
+            self._require_image(image.name, image.digest)
+
+    def _fetch(self, image: Image) -> bool:
+        """Bring an image to this machine; return whether there is a source."""
+        return self._pull(image)
+
     def remove_image(self, image: Image) -> None:
         if self._local_image_problem(image.name, image.digest):
             return
@@ -247,7 +276,7 @@ class PodmanPlatform(TerraformPlatform):
 
     @contextlib.contextmanager
     def boot_trial(self, image: Image) -> Iterator[PodmanTrial]:
-        self._require_image(image.name, image.digest)
+        self._require_local(image)
         with boot_container(
             self.podman, image.name, cluster=self.cluster, memory_mib=self._memory_mib
         ) as trial:

@@ -39,6 +39,8 @@ CHANGE_TIMEOUT_S = 60.0
 BOOTSTRAP_TIMEOUT_S = 1200.0
 IMPORT_TIMEOUT_S = 300.0
 PULL_TIMEOUT_S = 900.0
+#: Enough for 2 GB at 10 Mbit/s.
+TRANSFER_TIMEOUT_S = 1800.0
 
 #: The limit that podman asks for as root (``RLimitDefaultValue`` in its source).
 PODMAN_DEFAULT_LIMIT = 1048576

@@ -151,6 +151,13 @@ class HostedPodmanPlatform(PodmanPlatform):
             None if problem and self._images.find_holder(digest, self.settings.hosts) else problem
         )
 
+    def _fetch(self, image: Image) -> bool:
+        holder = self._images.find_holder(image.digest, self.settings.hosts)
+        if holder is None:
+            return super()._fetch(image)
+        self._images.fetch(image.name, image.digest, holder)
+        return True
+
     # Where new nodes go
 
     def place(self, desired: Sequence[NodeSpec]) -> Placement:

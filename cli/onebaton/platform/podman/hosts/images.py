@@ -4,7 +4,7 @@ import contextlib
 import os
 import shlex
 import tempfile
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -18,15 +18,20 @@ from onebaton.node.access.script_errors import explain_failure
 from onebaton.node.access.ssh import Ssh
 from onebaton.platform.podman.hosts.layers import Delta
 from onebaton.platform.podman.hosts.survey import target_of
-from onebaton.platform.podman.images import IMPORT_TIMEOUT_S, Podman
+from onebaton.platform.podman.images import IMPORT_TIMEOUT_S, TRANSFER_TIMEOUT_S, Podman
 from onebaton.ports import Reporter
 
-#: Enough for 2 GB at 10 Mbit/s.
-TRANSFER_TIMEOUT_S = 1800.0
 #: While an image is packed, the disk is flushed this often.
 FLUSH_S = 0.1
 #: /tmp may be in memory.
 _SCRATCH = "/var/tmp"  # noqa: S108 - only for files without a name
+
+
+@contextlib.contextmanager
+def _scratch_file() -> Iterator[Path]:
+    """A file without a name is gone even if this run is killed."""
+    with tempfile.TemporaryFile(dir=_SCRATCH) as file:
+        yield Path(f"/proc/{os.getpid()}/fd/{file.fileno()}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,9 +72,7 @@ class HostImages:
         if not sent:
             return
         self.reporter.progress(f"packing {short_name(name)}")
-        # A file without a name is gone even if this run is killed.
-        with tempfile.TemporaryFile(dir=_SCRATCH) as file:
-            archive = Path(f"/proc/{os.getpid()}/fd/{file.fileno()}")
+        with _scratch_file() as archive:
             save = partial(self._save, digest.removeprefix("sha256:"), holder, archive)
             with in_background(save) as saving:
                 # This machine may be a host too; see load_image.sh.
@@ -90,6 +93,17 @@ class HostImages:
                     self.reporter.progress(f"sending the image ({size >> 20} MiB): {states}")
             running.result()
         self.reporter.note(f"sent {short_name(name)} to {', '.join(host.name for host in sent)}")
+
+    def fetch(self, name: str, digest: str, holder: SshTarget) -> None:
+        """Copy an image from a host to this machine."""
+        with _scratch_file() as archive:
+            self._save(digest.removeprefix("sha256:"), holder, archive)
+            self.reporter.progress(f"unpacking {short_name(name)}")
+            self.podman.run(
+                ["load", "--quiet", "--input", str(archive)],
+                timeout_s=IMPORT_TIMEOUT_S * self.ssh.deadline_factor,
+            )
+        self.podman.run(["tag", digest, name])
 
     def _find_delta(self, archive: Path, host: SshTarget) -> Delta:
         script = shell.script("platform/podman/hosts/list_layers.sh")
