@@ -2,6 +2,7 @@
 
 import json
 import re
+import shutil
 from dataclasses import replace
 
 import pytest
@@ -55,10 +56,12 @@ def require_replaced(zone: Commands) -> None:
 
 
 def write_oned_conf(zone: Commands, text: str) -> None:
-    if not (directory := zone.folder / "opennebula/etc/one").exists():
-        directory.mkdir(parents=True)
-        zone.edit("ssh:", "configuration: {}\nssh:")
+    (directory := zone.folder / "opennebula/etc/one").mkdir(parents=True, exist_ok=True)
     (directory / "oned.conf").write_text(text)
+
+
+def revert_settings(zone: Commands) -> None:
+    shutil.rmtree(zone.folder / "opennebula")
 
 
 def lose_state(zone: Commands) -> None:
@@ -100,6 +103,44 @@ def test_killed_at_every_change_of_the_platform_it_resumes(zone: Commands):
     assert (len(zone.cluster.elections), list_changes(zone)) == (1, [])
 
 
+@pytest.mark.parametrize(
+    "section", ["", "configuration: {}\n", "configuration: {directory: ./opennebula/}\n"]
+)
+def test_the_first_setting_and_its_revert_are_ordinary_rolls(zone: Commands, section):
+    zone.edit("ssh:", f"{section}ssh:")
+    assert list_changes(zone) == []
+    write_oned_conf(zone, "A = 1\n")
+    assert list_changes(zone) == ["+ /etc/one/oned.conf: A = 1"]
+    require_replaced(zone)
+    revert_settings(zone)
+    assert list_changes(zone) == ["- /etc/one/oned.conf: A = 1"]
+    require_replaced(zone)
+    # With None instead, a new node would keep what its source has.
+    records = json.loads(zone.store.read("definitions.json"))["note"]
+    assert {record["overlay"] for record in records} == {""}
+
+
+@pytest.mark.parametrize("name", ["openebula", "../opennebula"])
+def test_a_mistyped_directory_takes_no_setting_away(zone: Commands, name):
+    write_oned_conf(zone, "A = 1\n")
+    require_replaced(zone)
+    zone.edit("ssh:", f"configuration: {{directory: {name}}}\nssh:")
+    assert zone.run("rollout") == 78
+    assert ("no directory" in zone.err, "--fetch" in zone.err) == (True, False)
+
+
+@pytest.mark.parametrize("is_link", [False, True])
+def test_another_directory_of_that_name_is_refused(zone: Commands, is_link):
+    place, before = zone.folder / "opennebula", list_instances(zone)
+    if is_link:
+        place.symlink_to("unmounted")
+    else:
+        place.mkdir()
+        (place / "main.tf").touch()
+    assert (zone.run("rollout"), list_instances(zone)) == (78, before)
+    assert "configuration.directory" in zone.err
+
+
 def test_the_review_shows_a_file_and_covers_it(zone: Commands):
     write_oned_conf(zone, "MAC_PREFIX = 02:4e\nPASSWD = hunter2\n")
     plan = zone.planned("--markdown", "-")
@@ -136,7 +177,7 @@ def test_nodes_that_have_not_joined_follow_a_correction_and_a_revert(zone: Comma
     write_oned_conf(zone, "A = 2\n")
     assert zone.run("rollout", "--until", "provisioned") == 0, zone.err
     assert list_instances(zone) & first == before
-    zone.edit("configuration: {}\n", "")
+    revert_settings(zone)
     assert zone.run("rollout") == 0, zone.err
     assert (list_instances(zone), zone.cluster.elections) == (before, [])
 
@@ -145,7 +186,7 @@ def test_nodes_that_have_not_joined_follow_a_correction_and_a_revert(zone: Comma
 def test_a_reverted_change_that_has_joined_never_leads(zone: Commands):
     write_oned_conf(zone, "A = 1\n")
     assert zone.run("rollout", "--until", "joined") == 0, zone.err
-    zone.edit("configuration: {}\n", "")
+    revert_settings(zone)
     zone.refused("rollout", naming="onebaton abort")
     assert zone.run("abort", "--yes") == 0, zone.err
     assert (list_changes(zone), zone.cluster.elections) == ([], [])

@@ -46,6 +46,7 @@ PRODUCTION_FILE = "production.json"
 NOT_INHERITED: Mapping[str, bool | set[str]] = {
     **dict.fromkeys(("clones", "clone", "stages", "notify", "seed", "plans", "backup"), True),
     **dict.fromkeys(("inventory", "verify", "hypervisors"), True),
+    "configuration": True,  # Context.config reads production's present one
     "image": {"channel"},
     "database": {"password"},
     "platform": {"clones", "instance_profile", "interfaces", "shares"},
@@ -133,10 +134,6 @@ def derive_config(
         # A master without slaves calls no other zone, and keeps the id that ACLs and VDCs name.
         data["zone"]["federation"] = {"role": "master"}
     data["zone"]["credentials"]["password"] = {"file": str(directory / PASSWORD_FILE)}
-    if (section := production.configuration) is not None:
-        # The other secrets are only named: a clone leaves out each setting that refers to one.
-        for path in section.secret_files:
-            del data["configuration"]["secrets"][path]
     data["image"]["version"] = clone.version
     data["image"]["repository"].pop("login", None)
     data["network"] = {

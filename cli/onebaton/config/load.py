@@ -16,6 +16,7 @@ from onebaton.config.host_rules import KVM_RULES, PODMAN_RULES
 from onebaton.config.json_schema import schema
 from onebaton.config.kvm import KvmConfig
 from onebaton.config.messages import translate
+from onebaton.config.overlay import DEFAULT_DIRECTORY
 from onebaton.config.podman import PodmanConfig
 from onebaton.config.rules import RULES, Conflict, find_examples
 from onebaton.config.schema import RETIRED_SETTINGS, ClusterConfig
@@ -68,6 +69,9 @@ def load(
         line = file.remove(data, split_name(name))
         if line is not None and warn is not None:
             warn(f"{path}:{line}: {name}: is retired and has no effect ({reason}); remove it")
+    changes = path.with_name(DEFAULT_DIRECTORY)
+    if changes.is_dir() or changes.is_symlink():
+        data.setdefault("configuration", {})
     _unquote_settings(file, ClusterConfig, data)
     context = {DIRECTORY: path.absolute().parent, FILES: files}
     config = _validate(file, ClusterConfig, data, context)

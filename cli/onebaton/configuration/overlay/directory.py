@@ -1,5 +1,6 @@
 """Reads, checks and writes ``configuration.directory``."""
 
+import os
 import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -29,7 +30,7 @@ LEFTOVER = re.compile(r"(^|/)(\.|__pycache__/)|(~|\.(bak|old|orig|dpkg-\w+|rpm\w
 
 def read_overlay(settings: OverlayConfig | None) -> Overlay:
     """Raises ConfigError for all problems that are known without an image."""
-    if settings is None:
+    if settings is None or (settings.may_be_missing and not os.path.lexists(settings.directory)):
         return {}
     directory, overlay, problems = Path(settings.directory), {}, []
     for name in _list_files(directory):
@@ -94,8 +95,8 @@ def _list_files(directory: Path) -> list[str]:
     if not directory.is_dir():
         raise ConfigError(
             f"configuration.directory: there is no directory {directory}",
-            resolution="Correct the setting, or fetch the zone's present changes into it: "
-            "`onebaton inventory --fetch`.",
+            resolution="Correct the setting. If git has removed the directory with its last file, "
+            "create it with an empty file .gitkeep: a rollout then takes those changes away.",
         )
     names = []
     for path in directory.rglob("*"):
@@ -104,7 +105,16 @@ def _list_files(directory: Path) -> list[str]:
         if not is_ignored and (path.is_symlink() or not path.is_dir()):
             names.append(name)
         if len(names) > MAX_FILES:
-            _refuse([f"{directory}: it has more than {MAX_FILES} files; use inventory.baked"])
+            break
+    if names and not any(name.startswith(ROOTS) for name in names):
+        raise ConfigError(
+            f"{directory} is read as your changes of OpenNebula's configuration, but has none",
+            details=[f"{directory / min(names)}: it is not below {' or '.join(ROOTS)}"],
+            resolution="Give each file the path that it has on the nodes. If the directory has "
+            "another purpose, rename it, or name an empty one in configuration.directory.",
+        )
+    if len(names) > MAX_FILES:
+        _refuse([f"{directory}: it has more than {MAX_FILES} files; use inventory.baked"])
     return sorted(names)
 
 

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from onebaton.concurrency.parallel import on_each
+from onebaton.config.overlay import DEFAULT_DIRECTORY, OverlayConfig
 from onebaton.configuration.hardware import declare_hardware
 from onebaton.configuration.overlay import directory
 from onebaton.configuration.overlay.fetch import (
@@ -21,6 +22,12 @@ from onebaton.model.finding import Finding
 from onebaton.model.image import Image
 from onebaton.model.world import Member, World
 from onebaton.node.files import Files, read_files
+
+
+def has_overlay(context: Context) -> bool:
+    """Whether the repository has changes, or a node has those of an earlier commit."""
+    is_named = context.config.configuration is not None
+    return is_named or any(record.overlay for record in context.definitions.load())
 
 
 def read_servers(context: Context, world: World) -> list[ServerFiles]:
@@ -79,12 +86,8 @@ def add_edits(
 
 
 def fetch_overlay(context: Context, world: World, scanner: SecretScanner) -> None:
-    if (settings := context.config.configuration) is None:
-        context.reporter.note(
-            "to fetch OpenNebula's configuration and hooks too, add `configuration: {}` to "
-            f"{context.options.config}"
-        )
-        return
+    default = context.options.config.absolute().with_name(DEFAULT_DIRECTORY)
+    settings = context.config.configuration or OverlayConfig(directory=str(default))
     place = Path(settings.directory)
     before = directory.read_overlay(settings) if place.exists() else {}
     servers = read_servers(context, world)
