@@ -128,7 +128,7 @@ def test_a_roll_across_two_hosts_loses_nothing(lab: HostedLab):
     roll_under_writes(lab, writes_hz=20.0, timeout_s=900)
     assert [*map(list_nodes, lab.hosts)] == [["hosted-b1", "hosted-b3"], ["hosted-b2"]]
     for host in lab.hosts:
-        assert len({*run_script(host, "podman images --quiet").split()}) == 1
+        assert len({*run_script(host, "podman images --quiet").split()}) == 2  # with the previous
         left = "podman volume ls --quiet; ls /etc/onebaton/nodes /etc/systemd/system | grep hosted"
         assert len(run_script(host, left).split()) == 7 * len(list_nodes(host))
 

@@ -61,6 +61,8 @@ class HostedPodmanPlatform(PodmanPlatform):
         self._former: tuple[Container, ...] = ()
         #: The new nodes of the latest difference with their hosts, by name.
         self._new: dict[str, tuple[str, HostedMachine]] = {}
+        #: The digests of the images whose last nodes the latest difference removes.
+        self._retired: set[str] = set()
 
     def _environment(self) -> dict[str, str]:
         login, shell = self.ssh.standalone_command(self._apply_s)
@@ -204,6 +206,8 @@ class HostedPodmanPlatform(PodmanPlatform):
         self._require_free_names([c for c in self._listed if hosts.get(c.name) == c.host], todo)
         machine = partial(HostedMachine, self.settings, self.network, router=self.router)
         self._new = {s.name: (hosts[s.name], machine(s, facts[hosts[s.name]])) for s in new}
+        ran = {node.spec.image_digest for node in inventory.nodes()}
+        self._retired = ran - {spec.image_digest for spec in desired}
         return inventory, replace(todo, hosts=hosts)
 
     def _subnets(self, desired: Sequence[NodeSpec]) -> dict[str, str]:
@@ -241,6 +245,8 @@ class HostedPodmanPlatform(PodmanPlatform):
             is_here = self._local_image_problem(name, digest) is None
             holder = None if is_here else self._images.find_holder(digest, self.settings.hosts)
             self._images.send(name, digest, hosts, holder)
+        for digest in sorted(self._retired):
+            self._images.keep_previous(digest, self.settings.hosts)
         for container in self._former:
             self._remove_if_replaced(container)
 

@@ -152,6 +152,18 @@ class HostImages:
             except process.ProgramError as error:
                 raise explain_failure(error.completed, host, what) from None
 
+    def keep_previous(self, digest: str, hosts: Iterable[str]) -> None:
+        """Keep the image whose last nodes are about to go, in place of the one before it."""
+        script = shell.script(
+            "platform/podman/hosts/keep_image.sh",
+            repository=self._repository,
+            id=digest.removeprefix("sha256:"),
+        )
+        run = partial(self.ssh.run, script=script, what="keeping the previous image")
+        for host, answer in on_each([*map(target_of, hosts)], run).items():
+            if isinstance(answer, OnebatonError):
+                self.reporter.warn(f"{host.name} may not keep the previous image: {answer.message}")
+
     def prune(self, hosts: Iterable[str], discarded: str = "") -> None:
         """Remove unused images from the hosts.
 
