@@ -44,6 +44,7 @@ SHARED_OPTIONS = {
     "hypervisors upgrade": "version accept_loss plan break_lock json",
     "images add": "version break_lock",
     "images list": "clone json",
+    "images lock": "version",
     "images promote": "break_lock",
     "images prune": "break_lock",
     "images revoke": "",

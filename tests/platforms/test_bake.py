@@ -19,9 +19,10 @@ from onebaton.config import schema
 from onebaton.config.podman import PodmanConfig
 from onebaton.context import SystemClock
 from onebaton.errors import ConfigError, StepFailedError, UnavailableError
-from onebaton.image.bake import PackerBuilder, TrialFailedError, bake_image
+from onebaton.image.bake import PackerBuilder, bake_image
 from onebaton.image.catalogue import Catalogue, changed_packages
 from onebaton.image.repository import read_index
+from onebaton.image.trial import TrialFailedError
 from onebaton.model.image import Image, Schema
 from onebaton.platform.podman.adapter import PodmanPlatform
 from onebaton.platform.podman.images import Podman, PodmanBuild

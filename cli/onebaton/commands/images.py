@@ -1,6 +1,5 @@
 """``bake``, ``rebake``, and ``images`` with its subcommands."""
 
-from pathlib import Path
 from typing import Annotated
 
 from typer import Argument, Option
@@ -13,7 +12,7 @@ images_app = new_app(default="list")
 app.add_typer(
     images_app,
     name="images",
-    help="""List the baked images, oldest first; or show, promote, revoke or prune them.
+    help="""List the baked images, oldest first; or show, lock, promote, revoke or prune them.
 
     Without a command: `onebaton images list`, with its options.""",
 )
@@ -31,27 +30,24 @@ def bake(
     call: Call,
     *,
     force: Annotated[
-        bool, Option("--force", help="Bake even if the same recipe was baked before.")
+        bool, Option("--force", help="Bake even if the lock file or the recipe has an image.")
     ] = False,
 ) -> Answer:
-    """Bake an image of a front-end, boot it once and test it."""
+    """Bake an image of a front-end, test it, and name it in the lock file (cluster.lock).
+
+    Nothing is baked while that file fits the configuration.
+    """
     return Answer((usecases.bake.bake(call.obj, force=force),))
 
 
 @command(app, "rebake")
-def rebake(
-    call: Call,
-    packages: Annotated[
-        Path | None,
-        Option(help="Write all packages of the new image to this file, with their versions."),
-    ] = None,
-) -> Answer:
-    """Bake again, and keep the image if a package in it differs from the one that the nodes run.
+def rebake(call: Call) -> Answer:
+    """Bake again, and name the image in the lock file if a package or onebaton is newer.
 
-    Lists the packages that differ. The exit status is 3 if there are any: `onebaton plan` then
-    shows the rollout of the new image.
+    Lists the packages that differ from the image that the nodes run. The exit status is 3 if there
+    are any: `onebaton plan` then shows the rollout of the new image.
     """
-    running, rows = usecases.bake.rebake(call.obj, packages)
+    running, rows = usecases.bake.rebake(call.obj)
     return Answer(rows or f"no package is newer than in {running.short}", pending_if(rows))
 
 
@@ -65,6 +61,17 @@ def list_images(call: Call) -> Answer:
 def show(call: Call, image: Name) -> Answer:
     """Show one image: what went into it, and which nodes run it."""
     return Answer(usecases.images.show_image(call.obj, image))
+
+
+@command(images_app, "images lock")
+def lock(
+    call: Call,
+    image: Annotated[
+        str | None, Argument(metavar="[IMAGE]", help="Default: the image that the nodes run.")
+    ] = None,
+) -> Answer:
+    """Name an existing image in the lock file, without baking."""
+    return Answer(usecases.images.lock_image(call.obj, image))
 
 
 @command(images_app, "images add")
@@ -117,5 +124,5 @@ def prune(
         int, Option(min=0, help="Also keep this many of each version, the newest.")
     ] = 1,
 ) -> Answer:
-    """Remove the images that no node, channel or unfinished change needs."""
+    """Remove the images that no node, lock file, channel, revert or unfinished change needs."""
     return Answer(usecases.images.prune_images(call.obj, keep))

@@ -72,6 +72,7 @@ class DriftInputs:
     :param in_maintenance: the error of each hypervisor that an upgrade has left out of service.
     :param repository: how the nodes differ from what the repository describes.
     :param compared: the servers whose edits are among those differences.
+    :param is_locked: a lock file names the target image.
     """
 
     desired: DesiredState
@@ -91,6 +92,7 @@ class DriftInputs:
     in_maintenance: Mapping[str, str] = field(default_factory=dict)
     repository: tuple[Deviation, ...] = ()
     compared: frozenset[str] = frozenset()
+    is_locked: bool = False
 
     @cached_property
     def situation(self) -> Situation:
@@ -226,9 +228,9 @@ def images(inputs: DriftInputs) -> Iterator[Deviation]:
     if inputs.unbaked:
         remedy = bake_remedy(desired.version)
         yield "catalogue", f"an image of OpenNebula {desired.version}", inputs.unbaked, remedy
-    source = (
-        f"the channel {inputs.channel}'s" if inputs.channel else f"the newest of {desired.version}"
-    )
+    source = "as in the lock file" if inputs.is_locked else f"the newest of {desired.version}"
+    if inputs.channel:
+        source = f"the channel {inputs.channel}'s"
     kept = {node.spec.name for node in inputs.situation.kept}
     for node in inputs.world.nodes:
         reason = inputs.revoked.get(node.spec.image_digest)
@@ -238,8 +240,8 @@ def images(inputs: DriftInputs) -> Iterator[Deviation]:
             continue
         facts = inputs.situation.facts_of(node.spec)
         installed = facts.package_version if facts is not None else None
-        # A newer image of the same release, as `onebaton rebake` leaves it, may wait.
-        may_wait = inputs.channel is None and installed == desired.version
+        # A newer image of the same release may wait, unless the repository names it.
+        may_wait = inputs.channel is None and not inputs.is_locked and installed == desired.version
         if not inputs.unbaked and node.spec.image_digest != desired.digest and not may_wait:
             remedy = "`onebaton plan` shows the steps, `onebaton rollout` runs them."
             yield node.spec.name, f"{desired.name}, {source}", found, remedy

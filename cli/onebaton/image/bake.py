@@ -1,17 +1,13 @@
 """Bakes front-end images with Packer, boots each once, and removes those that fail the trial."""
 
 import hashlib
-import re
 import secrets
 import shutil
-from base64 import b64decode
-from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import cached_property
 from pathlib import Path
-from typing import NamedTuple
 
 from onebaton import process
 from onebaton.config.inventory import InventoryConfig
@@ -20,7 +16,7 @@ from onebaton.config.schema import ImageConfig
 from onebaton.errors import OnebatonError, StepFailedError
 from onebaton.image import baked
 from onebaton.image.catalogue import Catalogue
-from onebaton.image.packer import SHOWN_LINES, Packer, PlatformBuild, Template
+from onebaton.image.packer import Packer, PlatformBuild, Template
 from onebaton.image.recipe import (
     TEMPLATE,
     Recipe,
@@ -40,50 +36,15 @@ from onebaton.image.repository import (
     select,
     with_login,
 )
+from onebaton.image.trial import run_trial
 from onebaton.model.driver_messages import name_unknown
-from onebaton.model.image import UNKNOWN_SCHEMA, Image, Schema
+from onebaton.model.image import UNKNOWN_SCHEMA, Image
 from onebaton.model.secret import Secret
-from onebaton.ports import Clock, Platform, Reporter, TrialNode
-from onebaton.shell import script
+from onebaton.ports import Clock, Platform, Reporter
 
 BUILD_TIMEOUT_S = 1800.0
-INSPECT_TIMEOUT_S = 60.0
-#: For the three attempts of ``first_start.sh``; `oned` usually needs about 5 s.
-START_TIMEOUT_S = 420.0
 #: The repository's login, in the build directory.
 LOGIN = "apt/auth.conf"
-
-#: Prefix of the lines in which ``inspect.sh`` and ``first_start.sh`` report facts.
-_FACT = "onebaton-fact "
-#: What a booted image must report: each fact's label in messages, and its expected value.
-_EXPECTED = {
-    "unit-load": ("opennebula.service", "loaded"),
-    # A new node needs a copy of the zone's database before its oned may start.
-    "unit-active": ("opennebula.service", "inactive"),
-    "unit-enabled": ("opennebula.service", "disabled"),
-    "active-ssh": ("ssh.service", "active"),
-    "enabled-ssh": ("ssh.service", "enabled"),
-    "active-mariadb": ("mariadb.service", "active"),
-    "enabled-mariadb": ("mariadb.service", "enabled"),
-    "active-onebaton-supervisor": ("onebaton-supervisor.service", "active"),
-    "enabled-onebaton-supervisor": ("onebaton-supervisor.service", "enabled"),
-    "enabled-onebaton-first-boot": ("onebaton-first-boot.service", "enabled"),
-    "result-onebaton-first-boot": ("the result of onebaton-first-boot.service", "success"),
-    "enabled-onebaton-host-keys": ("onebaton-host-keys.service", "enabled"),
-    "result-onebaton-host-keys": ("the result of onebaton-host-keys.service", "success"),
-    "isolation": ("MariaDB's transaction isolation", "READ-COMMITTED"),
-    "root-login": ("sshd's PermitRootLogin", "prohibit-password"),
-    "password-login": ("sshd's PasswordAuthentication", "no"),
-}
-#: Facts that name forbidden files, and the reason.
-_FORBIDDEN = {
-    "left": "it is a node's own secret",
-    "credentials": "it looks like credentials",
-    "old-host-key": "all nodes would have the same ssh host key",
-    "source": "it names the package repository of the bake",
-}
-#: What `onedb version` prints.
-_REQUIRED = re.compile(r"^Required (shared|local) version:\s*(\S+)\s*$", re.MULTILINE)
 
 
 @dataclass(repr=False)  # the repository's URL holds the login
@@ -209,16 +170,19 @@ def bake_image(
     reporter: Reporter,
     *,
     force: bool = False,
+    is_proposal: bool = False,
 ) -> Image:
     """Bake and test an image, unless one with the same recipe exists and ``force`` is off.
 
+    :param is_proposal: see :meth:`Catalogue.propose`.
     :raises ConfigError: if a package, a version or a script is missing; nothing was changed.
     :raises StepFailedError: if the build or the trial fails; no image is left.
     """
     recipe = builder.recipe()
     revoked = catalogue.revoked()
     for image in () if force else catalogue.by_recipe(recipe.digest):
-        if image.digest not in revoked and platform.image_present(image):
+        is_usable = image.digest not in revoked and not catalogue.is_proposed(image)
+        if is_usable and platform.image_present(image):
             reporter.note(
                 f"{image.short} was baked from this recipe before (--force bakes it again)"
             )
@@ -230,9 +194,11 @@ def bake_image(
         reporter.note(f"trial: booting {image.short} once")
         with platform.boot_trial(image) as node:
             reporter.progress("inspecting the booted image, then starting its oned")
-            found = run_trial(node, recipe)
+            found = run_trial(node, recipe.packages)
         tested = replace(image, schema=found.schema)
         platform.label_image(tested)
+        if is_proposal:
+            catalogue.propose(tested)
         catalogue.add(tested, found.configuration, found.packages)
     except BaseException:
         # An untested image must not stay, even after ^C.
@@ -249,98 +215,3 @@ def bake_image(
         )
     reporter.note(f"baked {tested.short}, which requires the schema {found.schema}")
     return tested
-
-
-class TrialFailedError(StepFailedError):
-    """The trial boot found something wrong with the image."""
-
-    def __init__(self, problems: Sequence[str]) -> None:
-        super().__init__(
-            "the image failed its trial boot",
-            details=problems,
-            resolution="Correct the packages, `inventory.baked` or `image.scripts`, then bake "
-            "again; the image was removed.",
-        )
-
-
-class TrialResult(NamedTuple):
-    """The schema that ``oned`` requires, an archive of the configuration, and package versions."""
-
-    schema: Schema
-    configuration: bytes
-    packages: Mapping[str, str]
-    driver_messages: Sequence[str] = ()
-
-
-def run_trial(node: TrialNode, recipe: Recipe) -> TrialResult:
-    """Inspect a booted image and start its ``oned``; TrialFailedError lists every problem."""
-    status, output = node.run(script("image/inspect.sh"), timeout_s=INSPECT_TIMEOUT_S)
-    facts = read_facts(output)
-    if "looked" not in facts:
-        raise TrialFailedError([f"the inspection aborted with status {status}", *_tail(output)])
-    problems = judge(facts, recipe)
-    status, output = node.run(script("image/first_start.sh"), timeout_s=START_TIMEOUT_S)
-    schema = required_schema(output)
-    if status != 0:
-        problems += [f"oned does not start (status {status})", *_tail(output)]
-    elif schema is None:
-        problems += ["onedb version did not print the required schema", *_tail(output)]
-    if problems or schema is None:
-        raise TrialFailedError(problems)
-    packages = dict(map(str.split, facts.get("package", ())))
-    configuration = b64decode("".join(facts.get("configuration", ())))
-    messages = " ".join(facts.get("driver-messages", ())).split()
-    return TrialResult(schema, configuration, packages, messages)
-
-
-def read_facts(output: str) -> dict[str, list[str]]:
-    facts: dict[str, list[str]] = defaultdict(list)
-    for line in output.splitlines():
-        if line.startswith(_FACT):
-            key, _, value = line.removeprefix(_FACT).partition(" ")
-            facts[key].append(value.strip())
-    return dict(facts)
-
-
-def required_schema(output: str) -> Schema | None:
-    """Parse the output of ``onedb version``; ``None`` if it is incomplete."""
-    required = dict(_REQUIRED.findall(output))
-    if not {"shared", "local"} <= required.keys():
-        return None
-    return Schema(required["shared"], required["local"])
-
-
-def judge(facts: Mapping[str, Sequence[str]], recipe: Recipe) -> list[str]:
-    """List everything that is wrong with a booted image."""
-
-    def seen(key: str) -> str:
-        return " ".join(facts.get(key, ()))
-
-    problems = [
-        f"{what} is {seen(key) or 'unknown'}, not {expected}"
-        for key, (what, expected) in _EXPECTED.items()
-        if seen(key) != expected
-    ]
-    problems += [
-        f"{program} is not in PATH"
-        for program in ("oned", "onedb")
-        if not seen(f"program-{program}")
-    ]
-    installed = dict(map(str.split, facts.get("package", ())))
-    problems += [
-        f"the package {name} is {installed.get(name, 'not installed')}, not {version}"
-        for name, version in recipe.packages
-        if installed.get(name) != version
-    ]
-    for key, why in _FORBIDDEN.items():
-        problems += [f"{file} is in the image: {why}" for file in facts.get(key, ())]
-    if not seen("host-key"):
-        problems.append("no ssh host key was generated at boot")
-    if not re.fullmatch(r"[0-9a-f]{32}", seen("machine-id")):
-        problems.append("no machine-id was generated at boot")
-    return problems
-
-
-def _tail(output: str) -> list[str]:
-    lines = [line for line in output.splitlines() if line.strip() and not line.startswith(_FACT)]
-    return lines[-SHOWN_LINES:]

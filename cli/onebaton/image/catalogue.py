@@ -1,11 +1,11 @@
 """The image catalogue: baked images, their channels, and revocations.
 
-Each entry is a JSON object under its own key. Image entries are immutable: each bake gets a new
-name, and channels and revocations are separate entries.
+Each entry is a JSON object under its own key. Each bake gets a new name, and its entry only
+ever gains a registry. Channels and revocations are separate entries.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from datetime import datetime
 from typing import TypeVar
 from urllib.parse import quote
@@ -22,8 +22,17 @@ IMAGES = "images/"
 CONFIGURATIONS = "configurations/"
 PACKAGES = "packages/"
 INPUTS = "inputs/"
+PROPOSED = "proposed/"
 #: The entries of one image, with their endings.
-OF_AN_IMAGE = {IMAGES: "json", CONFIGURATIONS: "tar.gz", PACKAGES: "txt", INPUTS: "txt"}
+OF_AN_IMAGE = {
+    IMAGES: "json",
+    CONFIGURATIONS: "tar.gz",
+    PACKAGES: "txt",
+    INPUTS: "txt",
+    PROPOSED: "txt",
+}
+#: The digests of the images that the last change of image has replaced.
+PREVIOUS = "previous-images.txt"
 CHANNELS = "channels/"
 REVOKED = "revoked/"
 #: The command that rewrites a damaged entry, by key prefix.
@@ -41,6 +50,8 @@ class ImageView:
     image: ImageRow
     present: bool
     nodes: tuple[str, ...]
+    inputs: tuple[str, ...] = ()
+    packages: dict[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,10 +92,6 @@ def changed_packages(before: Mapping[str, str], now: Mapping[str, str]) -> tuple
     )
 
 
-def list_packages(packages: Mapping[str, str]) -> str:
-    return "".join(f"{name} {version}\n" for name, version in sorted(packages.items()))
-
-
 class Catalogue:
     """Images, channels and revocations in a store.
 
@@ -103,7 +110,8 @@ class Catalogue:
         if configuration:
             self._store.write(_key(CONFIGURATIONS, image.name, "tar.gz"), configuration)
         if packages:
-            self._store.write(_key(PACKAGES, image.name, "txt"), list_packages(packages).encode())
+            lines = "".join(f"{name} {version}\n" for name, version in sorted(packages.items()))
+            self._store.write(_key(PACKAGES, image.name, "txt"), lines.encode())
         self._entry(Image, _key(IMAGES, image.name)).save(image)
 
     def configuration(self, image: Image) -> bytes | None:
@@ -121,6 +129,27 @@ class Catalogue:
 
     def add_inputs(self, image: Image, lines: Sequence[str]) -> None:
         self._store.write(_key(INPUTS, image.name, "txt"), "\n".join(lines).encode())
+
+    def propose(self, image: Image) -> None:
+        """Until a rollout to it begins, only a lock file or a channel can choose this image.
+
+        So the image of a rebake's pull request does not outlive that request.
+        """
+        self._store.write(_key(PROPOSED, image.name, "txt"), b"")
+
+    def is_proposed(self, image: Image) -> bool:
+        return self._store.read(_key(PROPOSED, image.name, "txt")) is not None
+
+    def note_rollout(self, image: Image, running: Collection[str]) -> None:
+        """A rollout to an image begins, while nodes run the images of these digests."""
+        if self.is_proposed(image):
+            self._store.delete(_key(PROPOSED, image.name, "txt"))
+        if replaced := sorted({*running} - {image.digest}):
+            self._store.write(PREVIOUS, "\n".join(replaced).encode())
+
+    def previous(self) -> Sequence[str]:
+        """The digests of the images that a revert would return to."""
+        return (self._store.read(PREVIOUS) or b"").decode().split()
 
     def get(self, name: str) -> Image | None:
         return self._image(_key(IMAGES, name))
@@ -246,7 +275,7 @@ def _problems(key: str, image: Image) -> Sequence[str]:
         problems.append(f"name: this is the entry of another image, {image.name}")
     texts = {**asdict(image), **asdict(image.schema)}
     del texts["registry"]
-    problems += [f"{field}: must not be empty" for field, text in texts.items() if not text]
+    problems += [f"{name}: must not be empty" for name, text in texts.items() if not text]
     try:
         has_zone = datetime.fromisoformat(image.built_at).tzinfo is not None
     except ValueError:
@@ -285,7 +314,7 @@ def plan_pruning(
     """Decide which of ``images`` (oldest first) may be removed.
 
     :param revoked: digests; these images do not count among the newest.
-    :param underway: descriptions of unfinished operations, by the digest that they need.
+    :param underway: further reasons for which images stay, by digest.
     :param keep: how many of each version's newest images stay even if unused.
     """
     newest: set[str] = set()

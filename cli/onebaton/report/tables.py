@@ -339,6 +339,11 @@ def _image(view: ImageView) -> Parts:
     yield f"full name {image.name}"
     yield f"digest {image.digest}"
     yield f"recipe {image.recipe_digest}"
+    if image.registry:
+        yield f"registry {image.registry}"
+    yield from view.inputs
+    if view.packages:
+        yield Columns(("package", "version"), [*view.packages.items()])
 
 
 def _clones(clones: Sequence[CloneRow]) -> Parts:

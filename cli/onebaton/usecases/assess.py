@@ -42,7 +42,7 @@ from onebaton.report.console import open_reporter
 from onebaton.report.phases import PhaseReporter
 from onebaton.state.secrets import resolve
 from onebaton.usecases.adopt import check_access, require_bakeable
-from onebaton.usecases.bake import bake
+from onebaton.usecases.bake import bake_while_locked
 from onebaton.views import AssessmentRow, AssessmentView, EffectRow, WorkloadsView
 from onebaton.zone.api import OneZone, session_of
 
@@ -77,7 +77,8 @@ def assess(access: Access, release: Release, *, plain: bool | None) -> Assessmen
         with Context(production.options, reporter, lambda _question, _word: None) as context:
             context.server_names, version = names, context.config.image.version
             reporter.begin(f"baking an image of {version} on this machine", "in the new image")
-            image = bake(context, force=False)
+            with context.hold_lock("bake"):
+                image = bake_while_locked(context, force=False)
             reporter.begin(
                 f"trying {version} on a copy of the zone, in a container without a network",
                 "in the container",

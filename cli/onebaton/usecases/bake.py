@@ -1,30 +1,54 @@
-"""``bake`` and ``rebake``: build an image of a front-end."""
-
-from pathlib import Path
+"""``bake`` and ``rebake``: build an image of a front-end, and name it in the lock file."""
 
 from onebaton.config.base import check_base
-from onebaton.config.starter import write_new
 from onebaton.context import Context
 from onebaton.image.bake import PackerBuilder, bake_image
-from onebaton.image.catalogue import PackageRow, changed_packages, list_packages
+from onebaton.image.catalogue import PackageRow, changed_packages
 from onebaton.image.inputs import list_inputs
 from onebaton.model.image import Image
 from onebaton.platform.factory import make_build
 from onebaton.workflows.change.change import require_no_clone
-from onebaton.workflows.target.target import Target
+from onebaton.workflows.target.locked import ImageLock
+from onebaton.workflows.target.target import Target, read_revoked
 
 
 def bake(context: Context, *, force: bool) -> Image:
+    """As long as the lock file fits the configuration, its image is the result."""
     with context.hold_lock("bake"):
-        return bake_while_locked(context, force=force)
+        require_no_clone(context, "images")
+        lock = ImageLock(context)
+        lock.refuse_channel()
+        if force or lock.fitting is None or lock.fitting.digest in read_revoked(context):
+            return _publish(context, lock, bake_while_locked(context, force=force))
+        image = lock.obtain()
+        context.reporter.note(
+            f"{lock.path} names {image.short}, so nothing is baked "
+            "(`onebaton rebake` takes newer packages)"
+        )
+        return _publish(context, lock, image)
 
 
-def bake_while_locked(context: Context, *, force: bool) -> Image:
+def bake_while_locked(context: Context, *, force: bool, is_proposal: bool = False) -> Image:
+    """Bake, or reuse an image of the same recipe, whatever the lock file names."""
+    require_no_clone(context, "images")
+    inputs = list_inputs(context.config)
+    image = bake_image(
+        make_builder(context),
+        context.platform,
+        context.catalogue,
+        context.reporter,
+        force=force,
+        is_proposal=is_proposal,
+    )
+    context.catalogue.add_inputs(image, inputs)
+    return image
+
+
+def make_builder(context: Context) -> PackerBuilder:
     config, reporter = context.config, context.reporter
     login = config.image.repository.login
     check_base(config, reporter.warn)
-    require_no_clone(context, "images")
-    packer = PackerBuilder(
+    return PackerBuilder(
         config.image,
         make_build(config, reporter, context.clock),
         config.local_directory / "bake",
@@ -33,30 +57,53 @@ def bake_while_locked(context: Context, *, force: bool) -> Image:
         fates=config.fates,
         login=context.read_secret(login, "image.repository.login") if login else None,
     )
-    inputs = list_inputs(config)
-    image = bake_image(packer, context.platform, context.catalogue, reporter, force=force)
-    context.catalogue.add_inputs(image, inputs)
-    return image
 
 
-def rebake(context: Context, out: Path | None) -> tuple[Image, tuple[PackageRow, ...]]:
+def rebake(context: Context) -> tuple[Image, tuple[PackageRow, ...]]:
     """Bake again; returns the image that the nodes run, and the packages that differ from it."""
-    catalogue, target = context.catalogue, Target(context)
-    own = [image for image in reversed(catalogue.list()) if image.platform == context.platform.kind]
-    of_release = [image for image in own if image.version == context.config.image.version]
-    digests = {node.spec.image_digest for node in context.platform.nodes()}
-    # After a cut-over, the nodes of the previous release exist until it is final.
-    running = next((i for i in (*of_release, *own) if i.digest in digests), None) or target.image
-    newest = next((image for image in of_release if image.digest not in target.revoked), running)
-    baked = bake(context, force=True)
     with context.hold_lock("rebake"):
-        before, now = catalogue.packages(running), catalogue.packages(baked)
-        if now == catalogue.packages(newest):
+        catalogue, lock = context.catalogue, ImageLock(context)
+        lock.refuse_channel()
+        current = lock.obtain() if lock.applies else Target(context).image
+        running = _find_running(context, current) or current
+        baked = bake_while_locked(context, force=True, is_proposal=True)
+        image = _find_equal(context, baked, current, running)
+        if image != baked:
             context.platform.remove_image(baked)
             catalogue.remove(baked.name)
-    if not before:
+        if image != current:
+            _publish(context, lock, image)
+    if not (before := catalogue.packages(running)):
         context.reporter.note(f"{running.short} has no list of its packages: all are shown")
-    rows = changed_packages(before, now)
-    if rows and out is not None:
-        write_new(out, list_packages(now), force=True)
+    rows = changed_packages(before, catalogue.packages(image))
+    if not rows and image.digest not in (running.digest, current.digest):
+        own = (i.recipe_digest.removeprefix("sha256:")[:12] for i in (running, image))
+        rows = (PackageRow("(recipe)", *own),)
     return running, rows
+
+
+def _find_running(context: Context, current: Image) -> Image | None:
+    """After a cut-over, the nodes of the previous release exist until it is final."""
+    digests = {node.spec.image_digest for node in context.platform.nodes()}
+    running = (image for image in context.catalogue.list() if image.digest in digests)
+    return max(running, key=lambda i: (i.version == current.version, i.built_at), default=None)
+
+
+def _find_equal(context: Context, baked: Image, *preferred: Image) -> Image:
+    """An earlier image with the same recipe and packages, or else the baked one."""
+    catalogue, revoked = context.catalogue, read_revoked(context)
+    for image in (*preferred, *reversed(catalogue.by_recipe(baked.recipe_digest))):
+        is_equal = image.recipe_digest == baked.recipe_digest and image.digest not in revoked
+        is_equal = is_equal and catalogue.packages(image) == catalogue.packages(baked)
+        if is_equal and context.platform.image_present(image):
+            return image
+    return baked
+
+
+def _publish(context: Context, lock: ImageLock, baked: Image) -> Image:
+    image = context.platform.publish_image(baked)
+    if image != baked:
+        context.catalogue.add(image)
+    if context.config.image.channel is None:
+        lock.write(image)
+    return image

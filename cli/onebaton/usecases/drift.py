@@ -53,6 +53,7 @@ def find_drift(context: Context) -> drift.DriftView:
         repository=(*outdated, *_list_edits(servers), *_list_unrenewed(context, world)),
         compared=frozenset(server.name for server in servers if server.applied.overlay),
         undecided=undecided,
+        is_locked=target.lock.path.exists(),
         has_inventory=config.inventory is not None,
         survey=survey_cloud(context, world, log_in=True),
         in_maintenance={r.name: r.error for r in Records(context.store).hosts.values()},

@@ -12,6 +12,7 @@ from onebaton.model.image import Image, Schema
 from onebaton.platform.module import describe_external_image
 from onebaton.usecases.clones import list_nodes_of_clones
 from onebaton.workflows.change.change import require_no_clone
+from onebaton.workflows.target.locked import ImageLock
 from onebaton.workflows.target.target import read_revoked
 
 
@@ -31,7 +32,34 @@ def show_image(context: Context, name: str) -> ImageView:
     image = context.catalogue.named(name)
     nodes = [n.spec.name for n in context.platform.nodes() if n.spec.image_digest == image.digest]
     (row,) = list_images(context, (image,))
-    return ImageView(row, context.platform.image_present(image), tuple(nodes))
+    inputs, packages = context.catalogue.inputs(image), context.catalogue.packages(image)
+    is_present = context.platform.image_present(image)
+    return ImageView(row, is_present, tuple(nodes), tuple(inputs), dict(packages))
+
+
+def lock_image(context: Context, name: str | None) -> str:
+    """Name an existing image in the lock file; by default, the one that the zone runs."""
+    require_no_clone(context, "images")
+    if (channel := context.config.image.channel) is not None:
+        raise UsageError(
+            f"the channel {channel} chooses the image", resolution="Remove image.channel first."
+        )
+    image = context.catalogue.named(name) if name is not None else _find_running(context)
+    lock = ImageLock(context)
+    lock.write(image)
+    return f"{lock.path} names {image.short}"
+
+
+def _find_running(context: Context) -> Image:
+    digests = {node.spec.image_digest for node in context.platform.nodes()}
+    version = context.config.image.version
+    running = [image for image in context.catalogue.find(version) if image.digest in digests]
+    if len(running) != 1:
+        raise UsageError(
+            f"the nodes run {len(running)} images of OpenNebula {version}",
+            resolution="Name one of `onebaton images list`, or run `onebaton bake`.",
+        )
+    return running[0]
 
 
 def add_image(context: Context, name: str, schema: str) -> Image:
@@ -48,6 +76,8 @@ def add_image(context: Context, name: str, schema: str) -> Image:
             name, version=version, schema=Schema(shared, local or shared), now=now
         )
         context.catalogue.add(image)
+        if (lock := ImageLock(context)).applies:
+            lock.write(image)
     return image
 
 
@@ -99,7 +129,9 @@ def prune_images(context: Context, keep: int) -> str:
 
 def _choose_pruned(context: Context, keep: int) -> Pruning:
     """The images that nothing needs, except for the newest ``keep`` of each version."""
-    notes, needed = context.notes, {}
+    notes, lock = context.notes, ImageLock(context)
+    needed = dict.fromkeys(context.catalogue.previous(), "a revert returns to it")
+    needed |= {e.image.digest: f"{lock.path} names it" for e in (lock.entries or {}).values()}
     if (replacement := notes.replacement.load()) is not None:
         needed[replacement.image_digest] = f"{replacement.name} is being replaced by a node of it"
     if (rollout := notes.rollout.load()) is not None:

@@ -59,6 +59,10 @@ from onebaton.workflows.servers import recount_servers
 from onebaton.workflows.target.renewal import plan_renewal
 
 
+class _SupersededError(Exception):
+    """An earlier rollout had to be finished first, and the repository describes other nodes."""
+
+
 def roll_out(given: Context, show_plan: Callable[[PlanView], None] | None = None) -> ReportView:
     """Carry out a rollout; with a reviewed plan, exactly that one.
 
@@ -66,6 +70,8 @@ def roll_out(given: Context, show_plan: Callable[[PlanView], None] | None = None
     """
     try:
         return _roll_out_once(given, show_plan)
+    except _SupersededError:
+        given.reporter.note("the earlier rollout is finished; the repository's change follows")
     except AbandonedCutError as error:
         given.reporter.warn(f"{error.message}; the rollout begins a new cut")
     with given.derive() as again:
@@ -95,6 +101,7 @@ def _roll_out_once(given: Context, show_plan: Callable[[PlanView], None] | None)
         if show_plan is not None and file is None:
             decision = confirm_plan(context, decision, show_plan)
         change.target.compare(world).record()
+        change.target.record(world, has_steps=bool(decision.plan.steps))
         rollout = Rollout(change, decision, guard, examined_at)
         rollout.renew_secrets(decision.renewal)
         if not rollout.has_work():
@@ -109,7 +116,10 @@ def _roll_out_once(given: Context, show_plan: Callable[[PlanView], None] | None)
             if not rollout.update_hypervisors():
                 return rollout.report_interruption()
             rollout.verify_cloud()
-        return rollout.finish()
+        report = rollout.finish()
+    if decision.differences.is_superseded and file is None and given.options.until is None:
+        raise _SupersededError
+    return report
 
 
 def approve_and_resume(

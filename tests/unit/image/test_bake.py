@@ -9,15 +9,10 @@ from tests.fakes.reporter import ListReporter
 from tests.fakes.store import MemoryStore
 
 from onebaton.errors import UnreadableError
-from onebaton.image.bake import (
-    TrialFailedError,
-    bake_image,
-    judge,
-    read_facts,
-    required_schema,
-)
+from onebaton.image.bake import bake_image
 from onebaton.image.catalogue import Catalogue
 from onebaton.image.recipe import Recipe
+from onebaton.image.trial import TrialFailedError, judge, read_facts, required_schema
 from onebaton.model.image import Image, Schema
 
 RECIPE = Recipe(
@@ -225,8 +220,8 @@ def _changed(old: str, new: str) -> Callable[[str], str]:
     ],
 )
 def test_each_fault_is_seen_by_itself(change: Callable[[str], str], problem: str):
-    assert judge(read_facts(GOOD), RECIPE) == []
-    (seen,) = judge(read_facts(change(GOOD)), RECIPE)
+    assert judge(read_facts(GOOD), RECIPE.packages) == []
+    (seen,) = judge(read_facts(change(GOOD)), RECIPE.packages)
     assert problem in seen
 
 

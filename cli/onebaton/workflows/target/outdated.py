@@ -1,8 +1,12 @@
 """Why the nodes are outdated, and what keeps a rollout from bringing them up to date."""
 
+import contextlib
 from dataclasses import dataclass
 
 from onebaton.context import Context
+from onebaton.errors import RefusedError
+from onebaton.image.lock import ImageLockError
+from onebaton.model.cutover import CutoverState
 from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.model.world import World
 from onebaton.rollout.gates import FINALIZE_OR_UNDO
@@ -16,6 +20,7 @@ from onebaton.workflows.target.overlay import (
     read_servers,
 )
 from onebaton.workflows.target.own_secrets import make_scanner
+from onebaton.workflows.target.revision import Revisions
 from onebaton.workflows.target.target import Target
 
 NAMED = 10
@@ -38,16 +43,24 @@ class Differences:
     warnings: tuple[str, ...] = ()
     follow_ups: tuple[str, ...] = ()
 
+    @property
+    def is_superseded(self) -> bool:
+        """The rollout has to be finished, although the repository describes other nodes."""
+        return _LATER in self.follow_ups
+
 
 def compare_repository(context: Context, target: Target, world: World, plan: Plan) -> Differences:
     """Raises an error if the plan cannot apply the repository, or would overwrite an edit."""
     revisions, image = target.compare(world), target.image
     nodes = [member.node for member in world.members if member.node is not None]
     if revisions.is_committed:
-        return Differences(follow_ups=(_LATER,) if revisions.is_superseded else ())
+        is_superseded = revisions.is_superseded or _names_another(target)
+        return Differences(follow_ups=(_LATER,) if is_superseded else ())
     check_against_image(context, image)
     warnings, refusals, follow_ups = [], [], []
-    if (unbaked := find_unbaked(context, target)) is not None:
+    if target.lock.applies:
+        follow_ups += _compare_lock(context, target, revisions)
+    elif (unbaked := find_unbaked(context, target)) is not None:
         # A channel or an option may name an image of an earlier commit.
         is_chosen = context.config.image.channel or context.options.version
         if plan.steps or is_chosen or context.notes.rollout.load():
@@ -66,6 +79,42 @@ def compare_repository(context: Context, target: Target, world: World, plan: Pla
     if any(line.startswith(_DRIVERS, 1) and not line.startswith(_HOOKS, 1) for line in changes):
         follow_ups.append(_SYNC)
     return Differences(changes, tuple(warnings), tuple(follow_ups))
+
+
+def _names_another(target: Target) -> bool:
+    """A damaged lock file must not keep a zone from getting its leader."""
+    with contextlib.suppress(ImageLockError):
+        locked = target.lock.fitting
+        return locked is not None and locked.digest != target.image.digest
+    return True
+
+
+def _compare_lock(context: Context, target: Target, revisions: Revisions) -> list[str]:
+    """Refuse another image than the lock file's, unless its rollout cannot be aborted any more."""
+    lock, image, begun = target.lock, target.image, context.notes.rollout.load()
+    is_resumed = begun is not None and begun.digest == image.digest
+    if (locked := lock.fitting) is None:
+        # A pull request that only edits the configuration has the bake's image in its plan.
+        if context.options.image_digest is not None and not target.list_unbaked(image):
+            return []
+        if is_resumed:
+            return [_LATER]
+        locked = lock.require_fitting().image
+    if locked.digest == image.digest:
+        return []
+    if is_resumed and not revisions.old_leads:
+        return [_LATER]
+    record = context.notes.cutover.load()
+    if context.options.image_digest is not None and not is_resumed:
+        reason, remedy = "the plan has", "Make a new plan: onebaton plan --out FILE"
+    elif not is_resumed and record is not None and record.state is CutoverState.SERVED:
+        reason, remedy = "the cut-over that is not final has", FINALIZE_OR_UNDO
+    else:
+        abort = context.options.command_line("abort")
+        reason, remedy = "the unfinished rollout has", f"Remove its nodes first: {abort}"
+    raise RefusedError(
+        f"{lock.path} names the image {locked.short}, but {reason} {image.short}", resolution=remedy
+    )
 
 
 def find_unbaked(context: Context, target: Target) -> Finding | None:

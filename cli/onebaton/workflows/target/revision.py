@@ -96,7 +96,7 @@ class Revisions:
         return self._groups.get(record.revision, []) if record and is_own else []
 
     @property
-    def _old_leads(self) -> bool:
+    def old_leads(self) -> bool:
         leader = self.world.leader
         return leader is not None and leader.node not in self._begun and not self.world.cutting
 
@@ -106,7 +106,7 @@ class Revisions:
         members = self.world.members
         is_whole = len(members) >= self.context.config.zone.size and self.world.quorum.holds
         is_complete = is_whole and all(member.node in self._begun for member in members)
-        return bool(self._begun) and not self._old_leads and not is_complete
+        return bool(self._begun) and not self.old_leads and not is_complete
 
     @property
     def is_superseded(self) -> bool:
@@ -119,7 +119,7 @@ class Revisions:
     def _can_update(self) -> bool:
         """New nodes get further declared items in place, before the leader changes."""
         present = (self._present[node] for node in self._begun if node in self._present)
-        is_open = bool(self._begun) and self._old_leads
+        is_open = bool(self._begun) and self.old_leads
         return is_open and all(only_declares_more(one, self._wanted) for one in present)
 
     @property

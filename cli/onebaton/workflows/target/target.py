@@ -10,14 +10,16 @@ from onebaton.backup.restore import restore_note
 from onebaton.config.packages import WEB_PACKAGES
 from onebaton.config.schema import as_stored
 from onebaton.context import Context
-from onebaton.errors import ConfigError, RefusedError
+from onebaton.errors import ConfigError, RefusedError, UnavailableError
 from onebaton.image.inputs import list_inputs
+from onebaton.image.lock import ImageLockError
 from onebaton.model.cutover import CutoverState
 from onebaton.model.image import UNKNOWN_SCHEMA, Image, short_name
 from onebaton.model.world import World
 from onebaton.rehearsal.rehearse import newest_rehearsal
 from onebaton.rollout.desired import CutoverOptions, DesiredState
 from onebaton.util.lists import list_changes
+from onebaton.workflows.target.locked import ImageLock
 from onebaton.workflows.target.revision import Revisions
 
 DAY_S = 86400.0
@@ -29,6 +31,7 @@ class Target:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._revisions: Revisions | None = None
+        self.lock = ImageLock(context)
 
     @cached_property
     def revoked(self) -> Mapping[str, str]:
@@ -36,8 +39,19 @@ class Target:
 
     @cached_property
     def image(self) -> Image:
-        """The first candidate that the platform has; RefusedError if it has none."""
+        """The lock file's image, or the first candidate that the platform has.
+
+        An unfinished change and a reviewed plan keep their image, whatever the file says. A rollout
+        then compares the two (:mod:`onebaton.workflows.target.outdated`).
+
+        :raises RefusedError: if there is no such image.
+        """
         context = self._context
+        if (kept := self._find_kept()) is not None:
+            return kept
+        self.lock.refuse_channel()
+        if self.lock.applies and context.options.image_digest is None:
+            return self.lock.obtain()
         version, channel = context.config.image.version, context.config.image.channel
         for image in self.list_candidates():
             if image.platform == context.platform.kind and context.platform.image_present(image):
@@ -52,6 +66,16 @@ class Target:
         raise RefusedError(
             f"no image of OpenNebula {version} was baked", resolution=f"Bake it: {bake}"
         )
+
+    def _find_kept(self) -> Image | None:
+        context = self._context
+        if not self.lock.path.exists():
+            return None
+        digest = context.options.image_digest or _find_unfinished(context)[0]
+        image = context.catalogue.by_digest(digest) if digest else None
+        if image is None or image.version != context.config.image.version:
+            return None
+        return image if context.platform.image_present(image) else None
 
     @cached_property
     def desired(self) -> DesiredState:
@@ -68,6 +92,19 @@ class Target:
     def compare(self, world: World) -> Revisions:
         self._revisions = self._revisions or Revisions(self._context, self.image, world)
         return self._revisions
+
+    def record(self, world: World, *, has_steps: bool) -> None:
+        """A rollout to the image begins. It needs the state's lock."""
+        context, lock = self._context, self.lock
+        if context.config.clone is not None:
+            return
+        if has_steps:
+            running = [member.node.spec.image_digest for member in world.members if member.node]
+            context.catalogue.note_rollout(self.image, running)
+        # The plan's job has baked the image, and has written the file only in its own checkout.
+        with contextlib.suppress(ImageLockError):
+            if context.options.image_digest and lock.applies and lock.fitting is None:
+                lock.write(self.image)
 
     def list_unbaked(self, image: Image) -> Sequence[str]:
         """The changes of the repository that an image lacks."""
@@ -90,7 +127,8 @@ class Target:
     @property
     def desired_or_unbaked(self) -> DesiredState:
         """As :attr:`desired`; without a baked image, with one whose digest is empty."""
-        with contextlib.suppress(RefusedError):
+        # A repair must not depend on the images' registry.
+        with contextlib.suppress(RefusedError, UnavailableError):
             return self.desired
         settings, platform = self._context.config.image, self._context.platform.kind
         name, version = f"OpenNebula {settings.version}", settings.version
@@ -127,7 +165,7 @@ class Target:
         )
 
     def list_candidates(self) -> tuple[Image, ...]:
-        """Images of the configured version, in the order in which to try them.
+        """Without a lock file: images of the configured version, in the order to try them.
 
         An unfinished rollout, and a cut-over that leaves no room for a roll, keep their own image,
         whatever was baked or promoted since. Otherwise it is the channel's image, or the newest
@@ -144,6 +182,8 @@ class Target:
                 *(image for image in images if image.digest == promoted),
                 *(image for image in images if image.digest == begun != promoted),
             )
+        else:
+            images = tuple(image for image in images if not context.catalogue.is_proposed(image))
         # After a revert, `bake` reuses an earlier image.
         usable = (image for image in images if image.digest not in self.revoked)
         fitting = next((image for image in usable if self._fits(image, images)), None)
