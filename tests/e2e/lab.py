@@ -128,6 +128,8 @@ class Lab:
         :param rollout: further lines of the section of that name.
         """
         self.create_logins()
+        # An earlier run's image would have that run's onebaton.
+        (self.folder / "cluster.lock").unlink(missing_ok=True)
         if os.environ.get("ONEBATON_REPO"):
             scripts = (NO_MARKETPLACES, *scripts)
         more = ", ".join(f"{{address: {vip}/24}}" for vip in self.vips[1:])

@@ -18,7 +18,7 @@ NAME, NET = "acceptance", "10.201.78"
 DIRECTORY = ROOT / ".cache" / "real"
 LOGS = DIRECTORY / "logs"
 #: The parts of onebaton's state that describe baked images.
-CATALOGUE = ("images", "configurations", "packages", "inputs", "disks")
+CATALOGUE = ("images", "configurations", "packages", "inputs", "proposed", "disks")
 
 Build = Callable[[Estate, Packages], None]
 
@@ -92,6 +92,7 @@ def _clear_previous_run(directory: Path, logs: Path) -> None:
     state = [path for path in directory.glob("state/*") if path.name not in CATALOGUE]
     for path in (
         *state,
+        directory / ".git",
         directory / ".onebaton",
         directory / "backups",
         directory / "files",

@@ -227,7 +227,7 @@ def test_a_reverted_image_that_has_joined_never_leads(team: Team):
 def test_a_revert_after_the_failover_finishes_and_then_goes_back(team: Team):
     first, images = team.commit(), team.images
     team.rebake_newer()
-    team.zone.killed("rollout", at="destroy z-b1")
+    team.zone.killed("rollout", at="after destroy z-b1")
     team.check_out(first)
     team.deploy()
     assert team.images == images
