@@ -149,7 +149,7 @@ class Platform(Protocol):
         """
 
     def publish_image(self, image: Image) -> Image:
-        """Push it to the configured registry, if any, and return it with ``registry``."""
+        """Push it to the configured registry, if that lacks it; return it with ``registry``."""
 
     def remove_image(self, image: Image) -> None:
         """Remove an image and its resources, if it exists; RefusedError if it is still in use.

@@ -1,6 +1,5 @@
 """Real podman pushes to Debian's docker-registry, and pulls from it."""
 
-import os
 from dataclasses import replace
 
 import pytest
@@ -64,7 +63,7 @@ def test_a_pushed_image_comes_back_with_its_id_and_name(lab, server, tmp_path, m
     assert not is_stored(lab)
     with platform.boot_trial(image) as node:
         assert node.run("echo up", timeout_s=60) == (0, "up\n")
-    assert arguments.holding(server.password) == os.listdir(scratch) == []
+    assert arguments.holding(server.password) == [*scratch.iterdir()] == []
 
 
 def test_only_the_configured_registry_is_asked(lab, server):
@@ -73,8 +72,7 @@ def test_only_the_configured_registry_is_asked(lab, server):
     foreign = replace(image, registry=image.registry.replace("cloud/one", "of/staging"))
     platform.remove_image(image)
     assert platform.image_present(foreign)
-    platform.remove_image(image)
-    assert platform.publish_image(foreign) == image
+    assert platform.publish_image(foreign) == foreign
     copied = connect(lab, server, "copy").publish_image(image)
     assert copied.registry.startswith(f"{server.host}/copy@sha256:")
 

@@ -73,7 +73,7 @@ def _rendered(image: ImageConfig, platform: str = "podman", *, plugins: bool = F
 
 
 def test_a_plugin_is_named_with_its_place():
-    content = plugin_file("amazon", ">= 1.2.0")
+    content = plugin_file({"amazon": ">= 1.2.0"})
     assert b"required_plugins" in content
     assert b'"github.com/hashicorp/amazon"' in content
 

@@ -22,6 +22,7 @@ from onebaton.config.inventory import InventoryConfig, VerifyConfig
 from onebaton.config.kvm import KvmConfig
 from onebaton.config.overlay import OverlayConfig
 from onebaton.config.podman import PodmanConfig
+from onebaton.config.provisioners import ProvisionerConfig
 from onebaton.config.registry import RegistryConfig
 from onebaton.config.repository import RepositoryConfig
 from onebaton.config.ssh_key import read_public_key
@@ -178,7 +179,10 @@ class ImageConfig(Section):
     repository names (.../Debian/13), otherwise Debian 12. On aws, use platform.source_ami."""
     scripts: Many[ExistingFile] = ()
     """Additional provisioning scripts, run in this order at the end of the bake."""
+    provisioners: Many[ProvisionerConfig] = ()
+    """Your own Packer provisioners, run in this order after the scripts (docs/inventory.md)."""
     registry: RegistryConfig | None = None
+    """An OCI registry, to which a bake pushes its image (docs/podman.md)."""
 
     def distribution_of(self, base: str) -> Distribution:
         """The system of a base or source AMI: by its name, or else that of the repository."""

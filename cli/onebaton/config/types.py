@@ -88,6 +88,17 @@ def _existing_directory(value: object, info: ValidationInfo) -> object:
     return path
 
 
+def _existing_path(value: object, info: ValidationInfo) -> object:
+    if not isinstance(value, str):
+        return value
+    path = Path(absolute(value, info))
+    if Path(os.path.normpath(absolute(".", info))).is_relative_to(os.path.normpath(path)):
+        raise ValueError("must not contain the configuration: name a directory beside it")
+    if files_are_here(info) and not os.path.exists(path):  # noqa: PTH110 - as in require_file
+        raise ValueError(f"there is no file or directory {path}")
+    return path
+
+
 def files_are_here(info: ValidationInfo) -> bool:
     return isinstance(info.context, dict) and info.context.get(FILES) is not False
 
@@ -201,6 +212,7 @@ Interface = Annotated[IPv4Interface, BeforeValidator(_read_interface)]
 Subnet = Annotated[IPv4Network, BeforeValidator(_read_subnet)]
 ExistingFile = Annotated[Path, BeforeValidator(_existing_file)]
 ExistingFolder = Annotated[Path, BeforeValidator(_existing_directory)]
+ExistingPath = Annotated[Path, BeforeValidator(_existing_path)]
 #: A URL, or a directory as an absolute path.
 RepositoryUrl = Annotated[Text, AfterValidator(_repository_url)]
 ResticPlace = Annotated[Text, AfterValidator(_encoded_password)]
@@ -244,6 +256,7 @@ Volume = Annotated[str, _match(r"^/[^:,\n]*:/[^:,\n]+(:r[ow])?$", _VOLUME)]
 RegistryPath = Annotated[
     str, _match(rf"^{_REGISTRY_HOST}(/[a-z0-9]+((\.|__?|-+)[a-z0-9]+)*)+$", _REGISTRY)
 ]
+PackerName = Annotated[str, _match(r"^[a-z][a-z0-9_-]*$", "must be a name as in Packer's manual")]
 Duration = Annotated[str, _match(r"^[1-9]\d{0,4}[mhdw]$", _DURATION)]
 ParameterName = Annotated[str, _match(r"^[A-Za-z0-9_.:/-]{1,2048}$", _PARAMETER)]
 SecretName = Annotated[

@@ -14,7 +14,7 @@ from onebaton.config.inventory import InventoryConfig
 from onebaton.config.repository import RepositoryConfig
 from onebaton.config.schema import ImageConfig
 from onebaton.errors import OnebatonError, StepFailedError
-from onebaton.image import baked
+from onebaton.image import baked, provisioners
 from onebaton.image.catalogue import Catalogue
 from onebaton.image.packer import Packer, PlatformBuild, Template
 from onebaton.image.recipe import (
@@ -77,26 +77,28 @@ class PackerBuilder:
 
     def build(self, recipe: Recipe) -> Image:
         """Build the image, or raise StepFailedError. Its schema is unknown until the trial."""
-        found, files = self._prepare()
+        found, files, inputs = self._prepare()
         if found != recipe:
             raise StepFailedError(
                 "the package repository, the base or a script changed while the bake began",
                 resolution="Run the same command again.",
             )
-        packer = Packer(self.platform.environment())
         built_at = datetime.fromtimestamp(self.clock.now(), UTC).replace(microsecond=0)
         short = recipe.digest.removeprefix("sha256:")[:12]
         # A reused tag would take the name from an earlier image that nodes still run. The random
         # part separates clusters that bake in the same second.
         tag = f"{recipe.version}-{built_at:%Y%m%d%H%M%S}-{short}-{secrets.token_hex(2)}"
         directory = self.directory.absolute() / short
+        own = self.image.provisioners
+        packer = Packer({**self.platform.environment(), **provisioners.environment(own, directory)})
         variables = dict(self.platform.variables(recipe, tag))
         if is_local(self._repository):
             variables["package_folder"] = str(local_directory(self._repository))
-        template = Template(packer, directory, variables)
+        template = Template(packer, directory, variables, directory / provisioners.DIRECTORY)
         remove_login = ["rm", "-f", str(directory / LOGIN)]
         with process.cleaning_up(remove_login, timeout_s=30), self.platform.clearing(tag):
             self._stage(directory, recipe, files, packer)
+            provisioners.stage(directory / provisioners.DIRECTORY, inputs)
             template.validate()
             self.platform.prepare()
             artifact = template.build(self.reporter, timeout_s=BUILD_TIMEOUT_S)
@@ -113,13 +115,16 @@ class PackerBuilder:
             packer_version=packer.version,
         )
 
-    def _prepare(self) -> tuple[Recipe, Mapping[str, bytes]]:
-        """Return the recipe, and its files by their paths in the build directory."""
+    def _prepare(self) -> tuple[Recipe, Mapping[str, bytes], Mapping[str, provisioners.File]]:
+        """Return the recipe, its files by their paths in the build directory, and the files of
+        ``image.provisioners``.
+        """
         image, platform = self.image, self.platform
         # Check Packer first, so that a missing tool is reported without waiting for the network.
         _ = Packer(platform.environment()).version
         base = platform.base()
         own = {**read_custom_scripts(image), baked.ARCHIVE: baked.pack(self.fates)}
+        inputs = provisioners.read_files(image.provisioners)
         self.reporter.progress(f"reading the package repository {public_url(image.repository)}")
         selection = select(self._repository, image.packages, image.version)
         desired = tuple((package.name, package.version) for package in selection.desired)
@@ -127,6 +132,8 @@ class PackerBuilder:
         files = {**ingredients(image, platform.kind, selection.version, distribution), **own}
         files[TEMPLATE] = node_template(image, platform.kind, desired, script_order(files))
         digests = {name: hashlib.sha256(content).hexdigest() for name, content in files.items()}
+        for name, (content, mode) in inputs.items():
+            digests[f"provisioners/{name} ({mode:o})"] = hashlib.sha256(content).hexdigest()
         for package in selection.release:
             digests[f"repository/{package.filename.removeprefix('./')}"] = package.sha256
         recipe = Recipe(
@@ -137,7 +144,7 @@ class PackerBuilder:
             ingredients=tuple(sorted(digests.items())),
         )
         # Not part of the digest: the same packages from another directory give the same image.
-        return recipe, files | apt_files(self._repository, selection.version)
+        return recipe, files | apt_files(self._repository, selection.version), inputs
 
     def _stage(
         self, directory: Path, recipe: Recipe, files: Mapping[str, bytes], packer: Packer
@@ -151,7 +158,9 @@ class PackerBuilder:
             staged[TEMPLATE] = node_template(
                 self.image, recipe.platform, recipe.packages, script_order(files), plugins=True
             )
-            staged["plugins.pkr.hcl"] = plugin_file(*self.platform.plugin)
+            builder, version = self.platform.plugin
+            others = provisioners.list_plugins(self.image.provisioners)
+            staged["plugins.pkr.hcl"] = plugin_file({builder: version, **others})
         for name, content in staged.items():
             path = directory / name
             path.parent.mkdir(parents=True, exist_ok=True)

@@ -1,10 +1,11 @@
 """What the repository puts into an image, as lines that are stored with it."""
 
 import hashlib
+import json
 from collections.abc import Iterator
 
 from onebaton.config.schema import ClusterConfig
-from onebaton.image import baked
+from onebaton.image import baked, provisioners
 from onebaton.image.recipe import read_custom_scripts
 
 
@@ -18,6 +19,11 @@ def _list_inputs(config: ClusterConfig) -> Iterator[str]:
     yield from (f"image.packages: {name}" for name in config.image.packages)
     for name, content in read_custom_scripts(config.image).items():
         yield f"image.scripts: {name.removeprefix('scripts/')} ({_digest(content)})"
+    for number, one in enumerate(config.image.provisioners):
+        settings = json.dumps(one.settings, sort_keys=True).encode()
+        yield f"image.provisioners[{number}]: {one.type} ({_digest(settings)})"
+    for name, (content, mode) in provisioners.read_files(config.image.provisioners).items():
+        yield f"image.provisioners: {name} ({mode:o}, {_digest(content)})"
     items = (*config.fates.baked, *(f"package:{name}" for name in config.fates.packages))
     yield from (f"inventory.baked: {item}" for item in items if not item.startswith("/"))
     for path, content, mode in baked.read_files(config.fates):

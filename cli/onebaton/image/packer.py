@@ -43,7 +43,7 @@ _DECORATION = re.compile(r"^(==> |--> )?\s*([a-z-]+\.node( \([a-z-]+\))?: )?")
 _APT_TOTAL = re.compile(r"(\d+) upgraded, (\d+) newly installed")
 _APT_STEPS = {"Get:": "downloaded", "Unpacking ": "unpacked", "Setting up ": "installed"}
 _ERROR = re.compile(r"Error|Failed|panic:")
-_SCRIPT = "Provisioning with shell script: "
+_SCRIPT = "Provisioning with "
 #: What Packer prints while it cleans up after a failure; the cause is in the lines before.
 _CLEANUP = re.compile(
     r"Killing the container|Provisioning step had errors|Step \"[^\"]*\" failed|"
@@ -171,9 +171,12 @@ class Packer:
 
 @dataclass(frozen=True, slots=True)
 class Template:
+    """:param working_directory: where relative paths resolve; by default, in ``directory``."""
+
     packer: Packer
     directory: Path
     variables: Mapping[str, str]
+    working_directory: Path | None = None
 
     def validate(self) -> None:
         """Fetch plugins and validate the template; raises StepFailedError."""
@@ -211,8 +214,8 @@ class Template:
             return StepFailedError(
                 "the image would contain forbidden files",
                 details=[*log.findings, rerun_command],
-                resolution="Correct the package or the `image.scripts` entry that leaves them "
-                "there; no image was built.",
+                resolution="Correct the package, or the entry of `image.scripts` or "
+                "`image.provisioners`, that leaves them there; no image was built.",
             )
         what = f"failed with status {status}" if status else "produced no image"
         return StepFailedError(
@@ -236,14 +239,22 @@ class Template:
         self, args: list[str], timeout_s: float, on_line: process.LineHandler | None = None
     ) -> process.Completed:
         return process.run(
-            [self.packer.program, *args, "."],
+            [self.packer.program, *args, self._source],
             timeout_s=timeout_s,
             env=self._env(),
-            cwd=self.directory,
+            cwd=self._cwd,
             check=False,
             what=f"packer {args[0]}",
             on_line=on_line,
         )
+
+    @property
+    def _cwd(self) -> Path:
+        return self.working_directory or self.directory
+
+    @property
+    def _source(self) -> str:
+        return os.path.relpath(self.directory, self._cwd)
 
     def _env(self) -> dict[str, str]:
         return self.packer.env | {f"PKR_VAR_{key}": value for key, value in self.variables.items()}
@@ -253,8 +264,8 @@ class Template:
         exports = [f"export {key}={shlex.quote(value)}\n" for key, value in self._env().items()]
         script = self.directory / RERUN_SCRIPT
         script.write_text(
-            f"cd {shlex.quote(str(self.directory))} || exit 1\n{''.join(exports)}"
-            f'exec {shlex.quote(self.packer.program)} "$@" .\n',
+            f"cd {shlex.quote(str(self._cwd))} || exit 1\n{''.join(exports)}"
+            f'exec {shlex.quote(self.packer.program)} "$@" {self._source}\n',
             "utf-8",
         )
         return f"run: sh {shlex.quote(str(script))} {command}"

@@ -88,34 +88,41 @@ def node_template(
 
     :param scripts: paths in the build directory, in execution order.
     """
+    closing = [name for name in scripts if image.provisioners and _is_closing(name)]
     text = render_template(
         f"packer/{_VM_PLATFORMS.get(platform, platform)}.pkr.hcl.j2",
         {
             "version": image.version,
             "local_repository": is_local(image.repository),
             "packages": [f"{name}={version}" for name, version in desired],
-            "scripts": scripts,
+            "scripts": [name for name in scripts if name not in closing],
+            "provisioners": image.provisioners,
+            "closing_scripts": closing,
             "plugins": plugins,
         },
     )
     return text.encode()
 
 
-def plugin_file(name: str, version: str) -> bytes:
-    """Render the plugin requirement for Packer 1.7+; older versions refuse it.
+def plugin_file(versions: Mapping[str, str]) -> bytes:
+    """Render the required plugins for Packer 1.7+; older versions refuse this file.
 
     It is not part of the recipe, because every Packer version builds the same image.
     """
-    text = render_template("packer/plugins.pkr.hcl.j2", {"name": name, "version": version})
+    text = render_template("packer/plugins.pkr.hcl.j2", {"versions": versions})
     return text.encode()
 
 
 def script_order(files: Mapping[str, bytes]) -> list[str]:
     """Order the scripts: ours by number, and the operator's before those that clean up."""
     ours = sorted(name for name in files if name.startswith("provision/"))
-    closing = [name for name in ours if name >= "provision/8"]
+    closing = [name for name in ours if _is_closing(name)]
     operators = sorted(name for name in files if name.startswith("scripts/"))
     return [*(name for name in ours if name not in closing), *operators, *closing]
+
+
+def _is_closing(script: str) -> bool:
+    return script.startswith("provision/") and script >= "provision/8"
 
 
 def read_custom_scripts(image: ImageConfig) -> dict[str, bytes]:

@@ -194,9 +194,11 @@ def test_it_holds_every_option_with_a_comment(platform):
         "image.repository.login",
         "zone.federation",
     }
-    commented |= {"clones.router"}
+    commented |= {"clones.router", "image.registry"}
     # On aws platform.source_ami says it.
     absent = {"image.base"} if platform is AwsConfig else set()
+    if platform is not PodmanConfig:
+        absent.add("image.registry")
 
     def keys(section: type[Section], values: dict, prefix: str):
         for name, field in section.model_fields.items():
@@ -204,7 +206,7 @@ def test_it_holds_every_option_with_a_comment(platform):
             # A clone's own file alone says that it is one, and no person writes it.
             if key == "clone":
                 continue
-            if key in commented:
+            if key in commented - absent:
                 assert f"# {name}:" in text
                 continue
             if key in absent:

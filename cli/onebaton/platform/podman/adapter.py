@@ -9,7 +9,7 @@ import json
 import os
 import secrets
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 
@@ -236,8 +236,13 @@ class PodmanPlatform(TerraformPlatform):
         registry = self.registry
         if registry is None or image.registry == registry.locate(image):
             return image
-        if self._image_problem(image.name, image.digest) and self._pull(image):
-            return replace(image, registry=registry.locate(image))  # a mirror has it already
+        # A mirror may have it already, and need not be writable.
+        try:
+            if self._pull(image):
+                return image
+        except UnavailableError:
+            if self._image_problem(image.name, image.digest):
+                raise
         self._require_local(image)
         return registry.push(image)
 
