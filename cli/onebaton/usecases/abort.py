@@ -9,6 +9,7 @@ from onebaton.cutover.single import remove_change_log
 from onebaton.errors import RefusedError
 from onebaton.hypervisors.record import Records
 from onebaton.model.world import World
+from onebaton.model.zone import version_key
 from onebaton.report.status import describe_abort
 from onebaton.rollout import repair
 from onebaton.rollout.desired import DesiredState
@@ -59,11 +60,29 @@ def find_begun(context: Context, world: World) -> DesiredState | None:
         # If the state was lost, so was the note, and with it whether the strategy was a swap.
         desired = replace(desired, strategy="surge")
         is_begun = half_done(goal_of(desired, 0.0), world) and not context.notes.replacement.load()
-        return desired if is_begun else None
+        return desired if is_begun else _find_rolled_back(context, desired, world)
     image = context.catalogue.by_digest(record.digest) or replace(
         desired.image, name=record.image, digest=record.digest, version=record.version
     )
     return replace(desired, image=image, strategy=record.strategy, revision=record.revision)
+
+
+def _find_rolled_back(context: Context, desired: DesiredState, world: World) -> DesiredState | None:
+    """Find the new nodes that a rollback has left. They are all that remains of the cut-over.
+
+    No server has their build, and their release is not older than the zone's. The configuration
+    does not matter, because a revert has changed it.
+    """
+    leader = world.leader
+    if world.last_cutover is not None or leader is None or leader.version is None:
+        return None
+    serving = {member.node.spec.build for member in world.members if member.node is not None}
+    for spec in (node.spec for node in world.nodes):
+        image = context.catalogue.by_digest(spec.image_digest)
+        is_left = spec.build not in serving and spec.revision >= 0  # not a rehearsal's
+        if is_left and image and version_key(image.version) >= version_key(leader.version):
+            return replace(desired, image=image, revision=spec.revision)
+    return None
 
 
 def plan_abort(context: Context, begun: DesiredState, world: World) -> Plan:
