@@ -612,7 +612,7 @@ class Context(contextlib.ExitStack):
 
     @contextlib.contextmanager
     def open_webhook(self) -> Iterator[Notify]:
-        """A rollout does not fail because its notices cannot be sent."""
+        """A change does not fail because its notices cannot be sent."""
         settings, url = self.config.notify, None
         if settings.url is not None:
             try:

@@ -24,7 +24,8 @@ def destroy_zone(context: Context) -> str:
         _has_other_servers(context)  # so that a refusal precedes the question
     what = f"{names} and all that is on them" if names else "what is left of it"
     context.confirm(f"destroy zone {zone}: {what}", zone)
-    with begin_change(context, "destroy"):
+    with begin_change(context, "destroy") as change:
+        change.announcer.start()
         nodes = context.platform.nodes()
         context.removal.gives_up_all = not (nodes and _has_other_servers(context))
         with as_one_step(context.reporter.warn):

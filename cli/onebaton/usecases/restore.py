@@ -61,6 +61,7 @@ def restore_zone(context: Context, name: str | None, gone: str | None) -> Report
             _require_silence(context)
             if record is None:
                 _require_gone(context, backup, gone)
+            change.announcer.start()
             record = _load_first_server(
                 change, backup, store, catalogue, is_resumed=record is not None
             )

@@ -45,6 +45,7 @@ _observe = partial(observe, for_rollback=True)
 _NEXT = ClosingNote(
     "next: `onebaton rollout` tries again, or `onebaton abort` removes the new nodes"
 )
+_NEXT_AFTER_REVERT = ClosingNote("next: `onebaton abort` removes the new nodes")
 _EFFECTS = {
     RollbackMethod.KEEP: ", with all writes since the cut",
     RollbackMethod.DISCARD: ", without the writes since the cut",
@@ -73,6 +74,7 @@ def roll_back(
     is_unfinished = has_drivers or Records(context.store).is_rolling_back
     if is_unfinished and context.notes.cutover.load() is None:
         with begin_change(context, command) as change:
+            change.announcer.subject = f"Rollback of zone {context.config.zone.name}"
             change.recover(observe(context))
             if has_drivers:
                 context.notes.forget_changes()
@@ -137,6 +139,8 @@ def _carry_out(
 ) -> ReportView:
     context, notes = change.context, [*warnings]
     change.durations = read_rollback_durations(context, record)
+    zone, former = context.config.zone.name, record.version or "its old servers"
+    change.announcer.subject = f"Rollback of zone {zone} to {former}"
 
     def decide(world: World) -> Plan:
         # The last step forgets the cut-over: after it nothing is left to do.
@@ -157,9 +161,9 @@ def _carry_out(
     context.notes.forget_changes()
     notes += _restore_drivers(change, notes)
     change.verify_federation(notes)
-    title = f"zone {context.config.zone.name} is back on {record.version or 'its old servers'}"
     # A reverted configuration runs as `rollout`, and no longer names the new release.
-    return change.report(title, notes=notes if change.command == "rollout" else (*notes, _NEXT))
+    following = _NEXT_AFTER_REVERT if change.command == "rollout" else _NEXT
+    return change.report(f"zone {zone} is back on {former}", notes=(*notes, following))
 
 
 def _return_to_new(context: Context, world: World, command: str, confirm: Confirm) -> None:
@@ -167,6 +171,7 @@ def _return_to_new(context: Context, world: World, command: str, confirm: Confir
     confirm(f"{step}, before the interrupted rollback begins again", "")
     with begin_change(context, command) as change:
         _require_unchanged(context, world.last_cutover)
+        change.announcer.subject = f"Return of zone {context.config.zone.name} to its new servers"
         change.take_steps(partial(plan_return, step=step), observer=_observe, probed="vip")
 
 

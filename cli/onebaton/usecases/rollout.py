@@ -1,15 +1,14 @@
 """``rollout`` and ``continue``: bring the zone onto the configured image."""
 
-import contextlib
 import getpass
 import socket
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 
 from onebaton.context import Context
 from onebaton.cutover.cut import AbandonedCutError
-from onebaton.errors import OnebatonError, RefusedError, UsageError
+from onebaton.errors import RefusedError, UsageError
 from onebaton.planner import PlanView, plan_roll
 from onebaton.renewal.step import STEP_ID as RENEWAL
 from onebaton.report import kept
@@ -106,16 +105,16 @@ def _roll_out_once(given: Context, show_plan: Callable[[PlanView], None] | None)
         rollout.renew_secrets(decision.renewal)
         if not rollout.has_work():
             return rollout.report_nothing()
-        with rollout.begin():
-            if not rollout.take_steps():
-                return rollout.report_pause()
-            if context.config.configuration and context.config.configuration.secrets:
-                # The first nodes have copied their secrets from adopted machines.
-                rollout.renew_secrets(plan_renewal(context, observe(context)))
-            rollout.repair_database()
-            if not rollout.update_hypervisors():
-                return rollout.report_interruption()
-            rollout.verify_cloud()
+        rollout.begin()
+        if not rollout.take_steps():
+            return rollout.report_pause()
+        if context.config.configuration and context.config.configuration.secrets:
+            # The first nodes have copied their secrets from adopted machines.
+            rollout.renew_secrets(plan_renewal(context, observe(context)))
+        rollout.repair_database()
+        if not rollout.update_hypervisors():
+            return rollout.report_interruption()
+        rollout.verify_cloud()
         report = rollout.finish()
     if decision.differences.is_superseded and file is None and given.options.until is None:
         raise _SupersededError
@@ -202,7 +201,6 @@ class Rollout:
         self._notes: list[str] = [*decision.effects, *decision.differences.follow_ups]
         self._include_earlier_runs()
         self._trials = LastTrials(context, decision.desired, change.resume_command)
-        self._driver_notes: tuple[str, ...] = ()
         self._hosts = HostRun(change)
         self._initial = InitialChecks(change, decision, examined_at, self._record.lacking)
         self._hooks = StageHooks(
@@ -212,7 +210,9 @@ class Rollout:
             context.clock,
             change.resume_command,
             context.run_hook,
+            change.announcer.send,
         )
+        change.announcer.subject += f" to {image.version}"
 
     def _include_earlier_runs(self) -> None:
         """The report of a resumed run has the downtime of the whole rollout."""
@@ -247,22 +247,15 @@ class Rollout:
             or is_unfinished(progress, self._build, context.config.stages)
         )
 
-    @contextlib.contextmanager
-    def begin(self) -> Iterator[None]:
-        """Record the rollout, and notify the webhook of its beginning and of a failure."""
+    def begin(self) -> None:
+        """Record the rollout, and announce it."""
         self._guard.take(self._change.run)
         keep_plan_file(self._context)
         if (cutover := served_cutover(self._decision.world)) and not self._is_cut_over:
             inherited = read_inherited(self._context, self._decision.world, cutover)
             self._context.notes.cutover.save(replace(cutover, is_rolled=True, inherited=inherited))
         self._context.notes.rollout.save(self._record)
-        with self._context.open_webhook() as self._hooks.webhook:
-            self._hooks.notify("begun", f"begun: {self._title}", ())
-            try:
-                yield
-            except OnebatonError as error:
-                self._hooks.notify("failed", error.message, error.details)
-                raise
+        self._change.announcer.start()
 
     def renew_secrets(self, renewal: Plan) -> None:
         if renewal.steps:
@@ -319,17 +312,15 @@ class Rollout:
         """
         if self._context.config.upgrades_hosts:
             self._hosts.upgrade(self._image.version, self._guard.hosts)
-            outcome, self._driver_notes = "done", tuple(self._hosts.notes)
+            outcome, driver_notes = "done", tuple(self._hosts.notes)
         else:
-            outcome, self._driver_notes = follow_up_drivers(self._change)
-        self._notes += (*self._cut.notes(self._change.recorder.steps), *self._driver_notes)
+            outcome, driver_notes = follow_up_drivers(self._change)
+        self._notes += (*self._cut.notes(self._change.recorder.steps), *driver_notes)
         return outcome != "interrupted"
 
     def verify_cloud(self) -> None:
         self._notes += (*self._trials.warnings, *self._change.verify_cloud())
         self._hosts.require_no_failure(self._notes)
-        alerts = filter(None, [self._change.alert])
-        self._hooks.notify("finished", self._title, (*alerts, *self._driver_notes))
 
     def finish(self) -> ReportView:
         self._forget()

@@ -27,7 +27,7 @@ class StageHooks:
     clock: Clock
     resume_command: str
     run_program: Callable[[Sequence[str], Mapping[str, str], float, str], int]
-    webhook: Notify = lambda _notice: None
+    webhook: Notify
 
     def notify(self, event: Event, text: str, details: Sequence[str], stage: str = "") -> None:
         zone, now = self.desired.zone, self.clock.now()

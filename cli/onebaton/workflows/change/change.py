@@ -22,7 +22,7 @@ from onebaton.operations.model import Origin
 from onebaton.operations.recovery import StrandedError
 from onebaton.report import kept
 from onebaton.report.outcome import describe_outcome
-from onebaton.rollout.events import Event, EventStream, Listener, Observed
+from onebaton.rollout.events import Event, EventStream, Listener, Observed, StepBegun
 from onebaton.rollout.interim import InterimStep
 from onebaton.rollout.numbers import StepNumbers
 from onebaton.rollout.plan import Plan
@@ -34,6 +34,7 @@ from onebaton.state.journal import Journal
 from onebaton.state.zone_lock import ZoneLock
 from onebaton.util import signals
 from onebaton.views import ClosingNote, GapRow, ReportView
+from onebaton.workflows.change.announcer import Announcer
 from onebaton.workflows.change.deletions import DeletionWatch
 from onebaton.workflows.change.locking import LockCheckingGuard, lock_zone
 from onebaton.workflows.change.state_copy import StateCopy, require_current_state
@@ -66,6 +67,7 @@ class Change:
         self._probes: list[ServerProbe] = []
         self._is_reporting = False
         self.state_copy = StateCopy(context)
+        self.announcer = Announcer(context, command, lambda: self.recorder)
         self._run = context.run = Run(
             command, self.resume_command, partial(observe, context), lock.require
         )
@@ -92,11 +94,13 @@ class Change:
             self._jobs.follow_leader(world, self.context.notes.rollout.load())
 
     def on(self, event: Event) -> None:
-        """Move the cron jobs to the leader's generation after each observation between steps.
+        """Announce the first step, and move the cron jobs to the leader's generation between steps.
 
-        This is no interim step, because those are left out when a run is stopped or refused. The
-        jobs would then stay on machines whose ``oned`` no longer runs.
+        The move is no interim step, because those are left out when a run is stopped or refused.
+        The jobs would then stay on machines whose ``oned`` no longer runs.
         """
+        if isinstance(event, StepBegun):
+            self.announcer.start()
         if isinstance(event, Observed) and not event.is_in_step and event.world.quorum.holds:
             self._move_jobs(event.world)
 
@@ -297,6 +301,7 @@ class Change:
         with self.reporting_failure(self.context.options.command_line("recover"), notes):
             self.recovery.require_decided()
             self._jobs.require_started(self.context.options.command_line("recover"))
+        self.announcer.result = (*filter(None, [self.alert]), title, *notes)
         if not self.recorder.is_worth_keeping:
             notes = ("nothing to do", *nothing, *self.recovery.notes)
             return ReportView(title, (), self._gaps(), notes, self.run, alert=self.alert)
@@ -381,7 +386,7 @@ def begin_change(context: Context, command: str) -> Iterator[Change]:
         require_current_state(context, command, lock.hosts)
         change = Change(context, lock, command)
         try:
-            with change.state_copy.updating(lock.require):
+            with change.announcer.telling_end(), change.state_copy.updating(lock.require):
                 yield change
         finally:
             context.run = None
