@@ -181,6 +181,14 @@ def test_an_unknown_user_or_hook_is_refused(copied, named):
         scrub.change(copied, replace(IDENTITY, **named), (), service="service")
 
 
+@pytest.mark.parametrize("name", ["oneadmin", "serveradmin", "alice"])
+def test_a_password_that_cannot_be_given_is_refused(copied, name):
+    same = f"REPLACE(body, '{ALICE}', '{scrub.stored('hers')}')"
+    ask(copied, f"UPDATE user_pool SET body = {same}")  # noqa: S608 - constants
+    with pytest.raises(RefusedError, match=f"the password of '{name}'"):
+        scrub.require_named(copied, (), {name: Secret("hers")}, ())
+
+
 def test_unchanged_it_is_refused_for_all_there_is(copied):
     production = scrub.read_production(copied, "key")
     found = "\n".join(problems(copied, production))

@@ -430,8 +430,8 @@ class Copy:
 
 
 @contextlib.contextmanager
-def open_copy(database: Database) -> Iterator[Copy]:
-    with database.session(timeout_s=TIMEOUT_S) as session:
+def open_copy(database: Database, timeout_s: float | None = None) -> Iterator[Copy]:
+    with database.session(timeout_s=timeout_s or TIMEOUT_S) as session:
         yield Copy(session, database.name)
 
 
@@ -495,9 +495,8 @@ def change(
     # This is refused if an oned runs; the session below would not notice it.
     database.change("DO 1", what="scrubbing the copy", timeout_s=SHORT_TIMEOUT_S)
     counts: Counter[str] = Counter()
+    require_named(database, rules, identity.testers, identity.hooks)
     with open_copy(database) as copy:
-        _require_tables(rules, copy)
-        _require_names(copy, identity)
         for name in copy.triggers():  # none is OpenNebula's, and one could undo a change
             copy.change(f"DROP TRIGGER `{name}`")
         for table in EMPTIED_TABLES:
@@ -573,23 +572,42 @@ def _change_table(copy: Copy, desired: TableChange) -> int:
     return done
 
 
-def _require_tables(rules: Sequence[ScrubRule], copy: Copy) -> None:
-    missing = {rule.table for rule in rules if not copy.has_objects(rule.table)}
-    if missing:
-        raise RefusedError(
-            f"rules name tables that the copy does not have: {', '.join(sorted(missing))}",
-            resolution="Correct the file that `clones.scrub` names, then retry.",
-        )
-
-
-def _require_names(copy: Copy, identity: Identity) -> None:
-    for kind, names in (("user", [*identity.testers]), ("hook", [*identity.hooks])):
-        for name in names:
-            if not copy.count_rows(f"{kind}_pool", f"BINARY name = {literal(name)}"):
+def require_named(
+    database: Database,
+    rules: Sequence[ScrubRule],
+    testers: Mapping[str, Secret],
+    hooks: Sequence[str],
+) -> None:
+    """Refuse the settings of ``clones`` that do not fit production's data. It only reads."""
+    with open_copy(database, SHORT_TIMEOUT_S) as copy:
+        if missing := sorted({rule.table for rule in rules if not copy.has_objects(rule.table)}):
+            raise RefusedError(
+                f"rules name tables that the copy does not have: {', '.join(missing)}",
+                resolution="Correct the file that `clones.scrub` names, then retry.",
+            )
+        for name in hooks:
+            _find_named(copy, "hook", name)
+        for name, password in testers.items():
+            oid, body = _find_named(copy, "user", name)
+            if oid in (ONEADMIN_ID, SERVERADMIN_ID):
                 raise RefusedError(
-                    f"clones.{kind}s: the zone has no {kind} {name!r}",
-                    resolution=f"Correct the name (`one{kind} list`), then retry.",
+                    f"clones.users: onebaton chooses the password of {name!r} in a clone",
+                    resolution="Remove that user. `onebaton clone` names the administrator's file.",
                 )
+            if stored(password.reveal()).encode() in body:
+                raise RefusedError(
+                    f"clones.users: the password of {name!r} is the one in production",
+                    resolution="Choose another password for the clones, then retry.",
+                )
+
+
+def _find_named(copy: Copy, kind: str, name: str) -> tuple[int, bytes]:
+    if found := [*copy.bodies(f"{kind}_pool", where=f"BINARY name = {literal(name)}")]:
+        return found[0]
+    raise RefusedError(
+        f"clones.{kind}s: the zone has no {kind} {name!r}",
+        resolution=f"Correct the name (`one{kind} list`), then retry.",
+    )
 
 
 def _drivers_sql(table: str, column: str) -> str:

@@ -55,7 +55,11 @@ def create(
 def refresh(
     call: Call, name: Name, size: Size = None, ttl: Ttl = None, dump: Dump = None
 ) -> Answer:
-    """Re-create a clone, from the zone as it is now or the same dump, with a new password."""
+    """Re-create a clone, from the zone as it is now or the same dump, with a new password.
+
+    It keeps the options that are not given. Its version changes only if the data are of a later
+    series.
+    """
     request = usecases.clones.CloneRequest(name, size, ttl, dump, is_for_people=True)
     return Answer(usecases.clones.refresh_clone(call.obj, request))
 

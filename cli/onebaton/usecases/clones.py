@@ -3,6 +3,7 @@
 import shutil
 from collections.abc import Iterator
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from onebaton.clone.clone import (
@@ -43,9 +44,9 @@ def create_clone(context: Context, request: CloneRequest) -> CloneView:
 def refresh_clone(context: Context, request: CloneRequest) -> CloneView:
     with context.hold_lock(f"clone refresh {request.name}"):
         known = _require(context, request.name)
-        _destroy_machines(context, known)
         refreshed = replace(known, phase=ClonePhase.MAKING, router=describe_router(context.config))
-        return cloning.build_clone(context, request, refreshed)
+        clear = partial(_destroy_machines, context, known)
+        return cloning.build_clone(context, request, refreshed, clear)
 
 
 def list_clones(context: Context) -> ClonesView:

@@ -12,13 +12,17 @@ from onebaton.clone import clone as clones
 from onebaton.clone import scrub
 from onebaton.clone.clone import Clone, CloneBuilder
 from onebaton.clone.isolation import CloneNodes
+from onebaton.config.release_urls import series_of
 from onebaton.config.schema import ClonesConfig
 from onebaton.config.types import Name, duration_s, find_problem
 from onebaton.config.yaml_file import written
 from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError, UsageError
 from onebaton.model.node import ClonePhase, SshTarget
+from onebaton.model.secret import Secret
 from onebaton.model.world import World
+from onebaton.model.zone import version_key
+from onebaton.node.database.mariadb import NodeDatabase
 from onebaton.node.seeding.seed_pipes import Dump, DumpFile
 from onebaton.platform.factory import KNOWN_HOSTS
 from onebaton.report.status import CloneView, clone_row
@@ -69,8 +73,16 @@ class CloneRequest:
             raise UsageError(f"--ttl: {error}", resolution="Use e.g. --ttl 12h.") from None
 
 
-def build_clone(context: Context, request: CloneRequest, clone: Clone | None) -> CloneView:
-    """Build a clone of the context's zone, or resume at the phase of its note."""
+def build_clone(
+    context: Context,
+    request: CloneRequest,
+    known: Clone | None,
+    clear: Callable[[], None] | None = None,
+) -> CloneView:
+    """Build a clone of the context's zone, or resume at the phase of its note.
+
+    :param clear: destroys the clone's present machines, once nothing speaks against the new ones.
+    """
     require_no_clone(context, "clones")
     if (settings := context.config.clones) is None:
         raise RefusedError(
@@ -79,28 +91,40 @@ def build_clone(context: Context, request: CloneRequest, clone: Clone | None) ->
             "isolated from production's.",
         )
     context.platform.check()
-    if clone is not None:
-        size, ttl = request.size or clone.size, request.ttl or clone.ttl
-        request = replace(request, size=size, ttl=ttl, dump=request.dump or clone.dump)
+    if known is not None:
+        size, ttl = request.size or known.size, request.ttl or known.ttl
+        request = replace(request, size=size, ttl=ttl, dump=request.dump or known.dump)
     world = try_observe(context, required=request.dump is None)
     note, command = clones.noted(context.store, request.name), f"clone create {request.name}"
-    if clone is None or clone.phase is ClonePhase.MAKING:
-        clone = _plan_clone(context, settings, request, clone, world)
+    testers = _read_testers(context, settings) if request.is_for_people else {}
+    hooks = settings.hooks if request.is_for_people else ()
+    if known is None or known.phase is ClonePhase.MAKING:
+        clone = _plan_clone(context, settings, request, known, world)
+        rules = scrub.read(settings.scrub) if settings.scrub else ()
+        if clone.dump is None and (rules or testers or hooks):
+            source = choose_source(_require_answer(world, clone.of))
+            # A migration may add the table of a rule.
+            is_migrated = series_of(source.version or "") != series_of(clone.version)
+            database = NodeDatabase(context.ssh, source.host, context.config.database.name)
+            scrub.require_named(database, () if is_migrated else rules, testers, hooks)
+        if clear is not None:
+            clear()
         write_config(context, clone)
         password = context.config.clones_directory / clone.name / clones.PASSWORD_FILE
         password.touch(mode=0o600)
         password.write_text(f"{secrets.token_urlsafe(PASSWORD_BYTES)}\n")
         note.save(clone)
+    else:
+        clone = _require_same_options(context, request, known)
     with context.derive(clone=request.name, version=None) as copy:
-        if (
-            context.options.version == clone.version
-            and not Target(copy).desired_or_unbaked.image.digest
-        ):
-            bake_while_locked(context, force=False)
+        is_named = known is not None or context.options.version is not None
+        if is_named and not Target(copy).desired_or_unbaked.image.digest:
+            with context.derive(version=clone.version) as production:
+                bake_while_locked(production, force=False)
         with begin_change(copy, command):
             builder, began = make_builder(context, copy, world), copy.clock.monotonic()
-            if request.is_for_people:
-                builder = _admit_testers(context, settings, builder)
+            identity = replace(builder.identity, testers=testers, hooks=hooks)
+            builder = replace(builder, identity=identity)
             clone, changed = _fill_and_prove(context, copy, builder, clone, world, request=request)
         with begin_change(copy, command) as change:
             complete_zone(change)
@@ -110,11 +134,26 @@ def build_clone(context: Context, request: CloneRequest, clone: Clone | None) ->
         return replace(describe(copy, clone, builder), changed=changed)
 
 
-def _admit_testers(context: Context, settings: ClonesConfig, builder: CloneBuilder) -> CloneBuilder:
+def _read_testers(context: Context, settings: ClonesConfig) -> dict[str, Secret]:
     sources = settings.users.items()
-    testers = {name: context.read_secret(one, f"clones.users.{name}") for name, one in sources}
-    identity = replace(builder.identity, testers=testers, hooks=settings.hooks)
-    return replace(builder, identity=identity)
+    return {name: context.read_secret(one, f"clones.users.{name}") for name, one in sources}
+
+
+def _require_same_options(context: Context, request: CloneRequest, clone: Clone) -> Clone:
+    """Once the copy is taken, a resumed run cannot follow other options."""
+    asked = {
+        "--version": (context.options.version or clone.version, clone.version),
+        "--size": (request.size, clone.size),
+        "--ttl": (request.ttl, clone.ttl),
+        "--from": (request.dump == clone.dump or _make_absolute(request.dump) == clone.dump, True),
+    }
+    if other := [option for option, (now, before) in asked.items() if now != before]:
+        raise RefusedError(
+            f"the unfinished clone {clone.name} was begun with another {' and '.join(other)}",
+            resolution=f"Resume it without options, or give them to `onebaton clone refresh "
+            f"{clone.name}`.",
+        )
+    return clone
 
 
 def _plan_clone(
@@ -143,13 +182,32 @@ def _plan_clone(
         of=config.zone.name,
         subnet=subnet,
         size=size,
-        version=context.options.version or (leader and leader.version) or config.image.version,
+        version=_choose_version(context, request, known, leader.version if leader else None),
         made_at=now,
         expires_at=now + duration_s(ttl),
         ttl=ttl,
         dump=_make_absolute(request.dump),
         router=known.router if known else clones.describe_router(config),
     )
+
+
+def _choose_version(
+    context: Context, request: CloneRequest, known: Clone | None, running: str | None
+) -> str:
+    """A clone keeps its version until its data are of a later series: none is migrated back."""
+    asked, copied = context.options.version, running
+    if request.dump is not None and _is_backup(request.dump):
+        copied = choose_backup(context, request.dump.partition(":")[2] or None).version
+    version = asked or (known and known.version) or running or context.config.image.version
+    if copied is None or version_key(version)[:2] >= version_key(copied)[:2]:
+        return version
+    if asked is not None:
+        raise RefusedError(
+            f"--version {asked}: the data are of OpenNebula {copied}, and cannot be migrated back",
+            resolution="Leave the option out, or copy an earlier backup with --from.",
+        )
+    context.reporter.note(f"the clone gets {copied}, as its data have, instead of {version}")
+    return copied
 
 
 def _is_backup(dump: str) -> bool:

@@ -1,0 +1,108 @@
+"""What ``clone`` decides and refuses before it bakes, creates or destroys anything."""
+
+from dataclasses import replace
+
+import pytest
+from tests.fakes.desired import desired
+from tests.fakes.simulated.commands import Commands, commands, simulate
+from tests.fakes.simulated.cutover import NEXT
+from tests.fakes.simulated.tool import running_zone
+
+from onebaton.clone.clone import Clone, noted
+from onebaton.errors import RefusedError
+from onebaton.model.node import ClonePhase
+from onebaton.usecases import clones, cloning
+
+PLANNED = "the clone would be built now"
+
+
+@pytest.fixture
+def done(monkeypatch) -> list[str]:
+    """What was baked and destroyed. Each run ends before the clone's first machine."""
+    calls = []
+
+    def stop(*_):
+        raise RefusedError(PLANNED)
+
+    def bake(context, **_):
+        calls.append(f"bake {context.config.image.version}")
+
+    monkeypatch.setattr(cloning, "begin_change", stop)
+    monkeypatch.setattr(cloning, "bake_while_locked", bake)
+    monkeypatch.setattr(clones, "_destroy_machines", lambda *_: calls.append("destroy"))
+    return calls
+
+
+@pytest.fixture
+def zone(tmp_path, monkeypatch, capsys, done) -> Commands:
+    made = commands(tmp_path, running_zone(desired(3)), monkeypatch, capsys)
+    made.edit("ssh:", "clones: {subnets: [10.0.1.0/28]}\nssh:")
+    simulate(monkeypatch, made.cluster, {"store": made.store, "catalogue": made.catalogue})
+    return made
+
+
+def plan(zone: Commands, command: str, *options: str) -> Clone:
+    zone.refused(f"clone {command}", "staging", *options, naming=PLANNED)
+    return noted(zone.store, "staging").load()
+
+
+def change_note(zone: Commands, **fields) -> None:
+    note = noted(zone.store, "staging")
+    note.save(replace(note.load(), **fields))
+
+
+@pytest.mark.parametrize("command", ["refresh", "create"], ids=["refreshed", "resumed"])
+def test_a_clone_keeps_its_options_until_others_are_given(zone: Commands, command):
+    zone.add_image(NEXT)
+    plan(zone, "create", "--version", "7.4.0", "--size", "3", "--ttl", "2h")
+    kept = plan(zone, command)
+    assert (kept.version, kept.size, kept.ttl) == ("7.4.0", 3, "2h")
+    other = plan(zone, command, "--version", "6.10.5")
+    assert (other.version, other.size, other.ttl) == ("6.10.5", 3, "2h")
+
+
+def test_a_refresh_bakes_a_version_whose_image_is_gone(zone: Commands, done):
+    plan(zone, "create", "--version", "7.4.0")
+    plan(zone, "refresh")
+    assert done == ["bake 7.4.0", "destroy", "bake 7.4.0"]
+
+
+def test_a_clone_is_never_of_an_earlier_series_than_its_data(zone: Commands):
+    zone.refused("clone", "staging", "--version", "6.8.0", naming="cannot be migrated back")
+    plan(zone, "create")
+    change_note(zone, version="6.8.0")
+    assert plan(zone, "refresh").version == "6.10.0"
+
+
+@pytest.mark.parametrize("option", ["--version=6.10.5", "--size=3", "--ttl=1h", "--from=backup"])
+def test_a_resumed_run_does_not_ignore_another_option(zone: Commands, option):
+    plan(zone, "create")
+    change_note(zone, phase=ClonePhase.CHANGED)
+    zone.refused("clone", "staging", option, naming=f"another {option.partition('=')[0]}")
+    plan(zone, "create", "--size=1")
+
+
+@pytest.mark.parametrize(
+    ("setting", "problem"),
+    [
+        ("users: {nobody: {file: secrets/oneadmin}}", "lacks nobody"),
+        ("hooks: [billing]", "lacks billing"),
+        ("users: {tester: {env: UNSET_PASSWORD}}", "UNSET_PASSWORD"),
+        ("scrub: cluster.yaml", "rules"),
+    ],
+)
+def test_wrong_settings_cost_no_bake_and_no_clone(
+    zone: Commands, done, monkeypatch, setting, problem
+):
+    def require_named(_database, _rules, testers, hooks):
+        raise RefusedError(f"production lacks {' '.join([*testers, *hooks])}")
+
+    monkeypatch.setattr(cloning.scrub, "require_named", require_named)
+    plan(zone, "create")
+    change_note(zone, phase=ClonePhase.READY)
+    before = noted(zone.store, "staging").load()
+    zone.edit("clones: {subnets: [", f"clones: {{{setting}, subnets: [10.0.2.0/28, ")
+    for words in (["clone", "other"], ["clone refresh", "staging"]):
+        assert zone.run(*words, "--version", "7.4.0") != 0
+        assert problem in zone.err
+    assert (done, cloning.clones.find_clones(zone.store)) == ([], (before,))
