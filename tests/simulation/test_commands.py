@@ -166,6 +166,7 @@ def test_a_rollout_stops_waits_is_approved_and_ends(tmp_path, store, capsys):
         for ending in ("stopped", "waiting", "finished"):
             assert ending in listed
         assert main(["report", "last", *words, "--out", str(tmp_path / "it.html")]) == 0
+        assert capsys.readouterr().out == ""
         html = (tmp_path / "it.html").read_text()
         for name in ("it.txt", "none/it.md"):
             assert main(["report", "last", *words, "--out", str(tmp_path / name)]) == 2
@@ -509,7 +510,9 @@ def test_no_report_is_kept_yet(tmp_path, store, capsys):
         assert main(["report", "-c", str(file)]) == 0
         assert capsys.readouterr().out.startswith("there is no report yet")
         assert main(["report", "last", "-c", str(file)]) == 2
-        assert main(["report", "--out", "x.html", "-c", str(file)]) == 2
+        for words in (["report"], ["report", "last"]):
+            assert main([*words, "--out", str(tmp_path / "x.html"), "-c", str(file)]) == 2
+        assert not (tmp_path / "x.html").exists()
 
 
 @pytest.mark.parametrize(

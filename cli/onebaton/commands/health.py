@@ -109,9 +109,8 @@ def show(
     out: Annotated[Path | None, Option(help="File to write; its ending names the format.")] = None,
 ) -> Answer:
     """Show the report of a run, or write it to a file."""
-    return Answer(
-        usecases.reports.read_report(call.obj, run, form, out), empty=NO_REPORTS, is_detailed=True
-    )
+    shown = usecases.reports.read_report(call.obj, run, form, out)
+    return Answer(shown, empty=NO_REPORTS if run is None else "", is_detailed=True)
 
 
 @command(app, "logs")
