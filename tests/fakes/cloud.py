@@ -6,6 +6,7 @@ from xml.etree import ElementTree
 
 from onebaton.cloud.baseline import Baseline
 from onebaton.cloud.guard import Findings, Generations
+from onebaton.cloud.removed import Origins
 from onebaton.errors import OnebatonError, UnavailableError
 from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
@@ -39,6 +40,7 @@ class FakeCloud:
     :ivar surveyed: the leader of each survey, and whether it logged in to hypervisors.
     :ivar objects: XML whose root has the objects of all pools.
     :ivar unreadable: the pools that cannot be read.
+    :ivar origins: where the ports of a node come from, by its name.
     :ivar pools_read: each pool that was asked for.
     """
 
@@ -55,6 +57,8 @@ class FakeCloud:
     unreadable: tuple[Pool, ...] = ()
     pools_read: list[Pool] = field(default_factory=list)
     lacking: list[Finding] = field(default_factory=list)
+    origins: Callable[[str], Origins] = lambda _name: Origins()
+    hooks: dict[str, str] = field(default_factory=dict)
 
     def check_old_servers(self, generations: Generations, _clock: object) -> Findings:
         return self.on_old(generations)
@@ -72,11 +76,18 @@ class FakeCloud:
         return ElementTree.fromstring(self.objects).iterfind(_TAGS[pool])
 
     def compare(
-        self, _site: StepContext, world: World, nodes: Sequence[SshTarget]
+        self, _site: StepContext, world: World, nodes: Sequence[SshTarget], gone=()
     ) -> tuple[Baseline, Findings]:
         self.compared.append(tuple(node.name for node in nodes))
         self.meanwhile(world)
-        return self.baseline, self.before
+        failures = tuple(one for one in self.before.failures if one.id not in gone)
+        return self.baseline, replace(self.before, failures=failures)
+
+    def read_origins(self, host: SshTarget, removal) -> Origins:  # noqa: ARG002 - part of the interface
+        return self.origins(host.name)
+
+    def list_hooks(self, _leader: SshTarget) -> dict[str, str]:
+        return self.hooks
 
     def compare_files(self, _ctx, _leader, _node) -> list[Finding]:
         return self.lacking

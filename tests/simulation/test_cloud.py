@@ -214,7 +214,9 @@ def test_a_failed_run_ends_with_the_state_and_a_resumed_one_has_all_gaps(make_zo
     assert "no election" not in line
 
 
-@pytest.mark.parametrize(("recorded", "ports"), [("", (443,)), ("6.10.0", (443,)), ("7.4.0", ())])
+@pytest.mark.parametrize(
+    ("recorded", "ports"), [("", (443,)), ("6.10.0", (443,)), ("6.10.5", (443,)), ("7.4.0", ())]
+)
 def test_verify_expects_what_the_release_that_serves_offers(make_zone, cloud, recorded, ports):
     zone = make_zone()
     baselines(zone.store).save(Baseline(ports=(443, 2634), release=recorded))

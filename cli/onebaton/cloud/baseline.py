@@ -1,9 +1,12 @@
 """What worked under the old leader: the baseline for the checks after a rollout."""
 
+from collections.abc import Collection
 from dataclasses import dataclass, replace
 
+from onebaton.cloud.sites import port_of
+from onebaton.model.survey import is_older_series
 from onebaton.model.world import World
-from onebaton.model.zone import GRPC_PORT, supports_grpc, version_key
+from onebaton.model.zone import GRPC_PORT, supports_grpc
 from onebaton.ports import Store
 from onebaton.state.store import Note
 
@@ -32,12 +35,21 @@ class Baseline:
     release: str = ""
 
     def expect_of(self, release: str) -> "Baseline":
-        """What the release that serves has to offer. After a rollback, it is an older one."""
-        if self.release and version_key(release) < version_key(self.release):
+        """What the release that serves has to offer. After a rollback, it is of an older series."""
+        if is_older_series(release, self.release):
             return Baseline()
         if supports_grpc(release):
             return self
         return replace(self, ports=tuple(port for port in self.ports if port != GRPC_PORT))
+
+    def without(self, items: Collection[str]) -> "Baseline":
+        """Leave out these ports, and their web sites."""
+        return replace(
+            self,
+            ports=tuple(port for port in self.ports if f"port:{port}" not in items),
+            answered=tuple(port for port in self.answered if f"port:{port}" not in items),
+            sites=tuple(site for site in self.sites if f"port:{port_of(site[0])}" not in items),
+        )
 
     def is_due(self, world: World) -> bool:
         """Whether a node of the rollout leads, and the cloud has not been seen to work since."""

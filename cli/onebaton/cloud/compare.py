@@ -1,5 +1,6 @@
 """Compares new nodes with the old leader, and verifies the cloud under a new one."""
 
+import posixpath
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -24,6 +25,7 @@ from onebaton.cloud.old_servers import Checked, OldServers
 from onebaton.cloud.probe import LOCALHOST, Probe, Services, Targets, choose_reverse_logins
 from onebaton.cloud.raft_ports import RaftPorts
 from onebaton.cloud.references import compare_files
+from onebaton.cloud.removed import Origins, Removal
 from onebaton.cloud.sites import Answer, ask_sites, compare_sites, port_of
 from onebaton.cloud.surface import Surface
 from onebaton.cloud.survey import survey_cloud
@@ -53,6 +55,7 @@ from onebaton.zone.pools import read_pool
 #: Before failed checks are repeated: a service may still be starting.
 PAUSE_S = 2.0
 WEB_LOGIN = ("web:fireedge", "")
+_HOOKS = "/var/lib/one/remotes/hooks"
 #: The part of a unit's item that says that it ran on the leader.
 _RUNNING = "running"
 #: The failing part of a host in the state ERROR, or of a failed unit. Waiting would not change it.
@@ -77,7 +80,19 @@ class SshCloud(Cloud):
     accepted: Collection[str]
     _on_old_servers: Checked = field(default_factory=dict)
 
+    def read_origins(self, host: SshTarget, removal: Removal) -> Origins:
+        return self.probe.read_origins(host, removal)
+
+    def list_hooks(self, leader: SshTarget) -> Mapping[str, str]:
+        hooks = self.probe.read_targets(leader).hooks.items()
+        return {name: posixpath.join(_HOOKS, command.split(" ")[0]) for name, command in hooks}
+
     def compare(
+        self, ctx: StepContext, world: World, nodes: Sequence[SshTarget], gone: Collection[str] = ()
+    ) -> tuple[Baseline, Findings]:
+        return replace(self, accepted=(*self.accepted, *gone))._compare(ctx, world, nodes)
+
+    def _compare(
         self, ctx: StepContext, world: World, nodes: Sequence[SshTarget]
     ) -> tuple[Baseline, Findings]:
         leader, *followers = inventory_sources(world, nodes) or [leader_of(world).host]

@@ -5,14 +5,17 @@ them. After a failure, correct ``cluster.yaml`` and run again.
 """
 
 import math
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Protocol
 from xml.etree.ElementTree import Element
 
 from onebaton.cloud.baseline import Baseline
 from onebaton.cloud.checks import NAMED, CloudError, Key, list_failures, list_remedies
+from onebaton.cloud.removed import Departure, Origins, Removal
+from onebaton.concurrency.parallel import on_all
 from onebaton.errors import RefusedError
 from onebaton.model.facts import PremigrationStage
 from onebaton.model.finding import Finding
@@ -77,9 +80,18 @@ class Cloud(Protocol):
     """What the cloud depends on besides its database, as the front-ends see it."""
 
     def compare(
-        self, ctx: StepContext, world: World, nodes: Sequence[SshTarget]
+        self, ctx: StepContext, world: World, nodes: Sequence[SshTarget], gone: Collection[str] = ()
     ) -> tuple[Baseline, Findings]:
-        """Find what works on the leader but not on these seeded nodes; publish their host keys."""
+        """Find what works on the leader but not on these seeded nodes; publish their host keys.
+
+        :param gone: the items that the nodes lack on purpose.
+        """
+
+    def read_origins(self, host: SshTarget, removal: Removal) -> Origins:
+        """Read where a node's ports come from, and what it has of these inputs."""
+
+    def list_hooks(self, leader: SshTarget) -> Mapping[str, str]:
+        """The path of the program of each hook that runs on the leader, by its name."""
 
     def compare_files(self, ctx: StepContext, leader: SshTarget, node: SshTarget) -> list[Finding]:
         """Find the files and programs that the cloud needs, and that a rehearsal's node lacks."""
@@ -111,6 +123,8 @@ class CloudGuard:
     note: Note[Baseline]
     retry_command: str
     warnings: list[str] = field(default_factory=list)
+    #: What the rollout's plan has named as going on purpose.
+    departures: Sequence[Departure] = ()
     #: When each node was last updated and compared.
     _compared: dict[SshTarget, float] = field(default_factory=dict)
 
@@ -164,7 +178,8 @@ class CloudGuard:
                 if facts is not None and stage_of(facts) is PremigrationStage.HELD:
                     stand_bys.enter_context(ctx.cutover.standby.suspended(host, outside=outside))
             self._update(world, nodes)
-            baseline, findings = self.cloud.compare(ctx, world, nodes)
+            gone = self._list_gone(nodes)
+            baseline, findings = self.cloud.compare(ctx, world, nodes, gone)
         self._warn(findings.warnings)
         names = ", ".join(node.name for node in nodes)
         if findings.failures:
@@ -180,8 +195,14 @@ class CloudGuard:
         if Situation(desired, world).old_leads:
             release = leader_of(world).version or ""
             baseline = replace(baseline, digest=desired.build, release=release)
-            self.note.save(self._with_unverified(baseline, world))
+            self.note.save(self._with_unverified(baseline, world).without(gone))
         self._compared |= dict.fromkeys(nodes, ctx.clock.monotonic())
+
+    def _list_gone(self, nodes: Sequence[SshTarget]) -> set[str]:
+        units = frozenset(one.unit for one in self.departures if one.proof != "none")
+        read = partial(self.cloud.read_origins, removal=Removal(units=units))
+        seen = on_all(nodes if units else (), read).values()
+        return {one.item for one in self.departures if all(map(one.is_shown_by, seen))}
 
     def _with_unverified(self, baseline: Baseline, world: World) -> Baseline:
         """A rollout that repairs a failed one has to restore what that one lost."""

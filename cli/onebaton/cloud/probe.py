@@ -12,6 +12,7 @@ from math import ceil
 from onebaton import shell
 from onebaton.cloud.checks import Key, Result, Results
 from onebaton.cloud.monitors import Monitor, run_monitors
+from onebaton.cloud.removed import Origins, Removal, parse_origins
 from onebaton.cloud.storage import Directory, parse_directories
 from onebaton.config.podman import PodmanConfig
 from onebaton.config.schema import ClusterConfig
@@ -157,6 +158,16 @@ class Probe:
         units, running = frozenset(of("unit")), frozenset(of("running"))
         down, failed = tuple(of("down")), frozenset(of("failed"))
         return Services(machine, ports, units, down, library, running, failed)
+
+    def read_origins(self, host: SshTarget, removal: Removal) -> Origins:
+        rows = [
+            *(f"unit\t{name}\n" for name in sorted(removal.units)),
+            *(f"package\t{name}\n" for name in sorted(removal.named)),
+            *(f"file\t{path}\t{digest}\n" for path, (digest, _) in removal.files.items()),
+        ]
+        script, what = shell.script("cloud/origins.sh"), "reading where its ports come from"
+        output = self._run(host, script, what, stdin="".join(rows))
+        return parse_or_raise(host.name, lambda: parse_origins(output))
 
     def read_monitored(self, leader: SshTarget, *, window_s: float) -> Mapping[str, str]:
         """OpenNebula's error for each host in that state, and "" for each that has reported."""

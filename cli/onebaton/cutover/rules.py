@@ -117,6 +117,8 @@ NEEDS_REHEARSAL = ("not-rehearsed", "rehearsal-of-other-schema", "rehearsal-too-
 
 
 def rehearsed(situation: Situation) -> Iterator[Finding]:
+    if any(not_older(situation)):
+        return  # no rehearsal can help
     cut, image = situation.desired.cut, situation.desired.image
     found = cut.rehearsal
     remedy = f"Rehearse it: `onebaton rehearse --version {image.version}`."

@@ -277,7 +277,7 @@ def grpc(case: DoctorInputs) -> Iterator[Finding]:
     yield seen(f"{plural(len(speaking), 'server speaks', 'servers speak')} gRPC")
 
 
-@check("target", because="a new schema needs a rehearsal, and OpenNebula has no downgrade")
+@check("target", because="a new schema needs a rehearsal, and no database can be downgraded")
 def target(case: DoctorInputs) -> Iterator[Finding]:
     """The zone can be upgraded to the target image."""
     image = case.situation.desired.image
@@ -291,7 +291,7 @@ def target(case: DoctorInputs) -> Iterator[Finding]:
     situation = case.situation
     if not situation.changes_schema:
         yield from from_gate(gates.same_schema(situation))
-    elif not situation.cutting:
+    elif not situation.cutting and not any(gates.not_older(situation)):
         yield from _judge_cut_over(situation)
     for gate in (gates.not_older, gates.not_revoked):
         yield from from_gate(gate(situation))

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from onebaton.config.schema import HypervisorsConfig
 from onebaton.errors import OnebatonError
 from onebaton.model.node import SshTarget
-from onebaton.model.zone import Hypervisor
+from onebaton.model.zone import Hypervisor, version_key
 from onebaton.ports import Hypervisors
 from onebaton.rollout.recorder import RunRecorder
 from onebaton.rollout.runner import Outcome
@@ -52,6 +52,9 @@ def update_drivers(
 ) -> tuple[Outcome, tuple[str, ...]]:
     """Update hypervisors with drivers of another release, and list those that failed.
 
+    Without ``settings.sync``, only drivers are replaced that are newer than the leader's: they are
+    a part of what going back has to undo, and a plain ``onehost sync`` skips them.
+
     The first ^C stops after the current wave, the second one at once.
 
     :param every: as for :func:`report_outdated`.
@@ -60,8 +63,13 @@ def update_drivers(
     started_at, begin = clock.now(), clock.monotonic()
     outcome: Outcome
     try:
-        leader = leader_of(ctx.observe()).host
-        found = hypervisors.outdated(leader, every=every)
+        member = leader_of(ctx.observe())
+        leader, release = member.host, version_key(member.version or "")[:3]
+        found = [
+            host
+            for host in hypervisors.outdated(leader, every=every)
+            if settings.sync or () < release < version_key(host.drivers)[:3]
+        ]
         if not found:
             return "done", ()
         doubtful: list[Hypervisor] = []
@@ -76,6 +84,8 @@ def update_drivers(
                     doubtful += wave
         # `onehost sync` may succeed without recording the release, so the hosts are asked.
         doubtful = doubtful if every else [*hypervisors.outdated(leader)]
+        if not settings.sync:
+            doubtful = [host for host in doubtful if host.id in {one.id for one in found}]
         reasons = hypervisors.find_lacking(leader, doubtful) if doubtful else {}
         left = {host: reasons[host.id] for host in doubtful if host.id in reasons}
         notes = _describe_update(len(found), left, leader)

@@ -7,6 +7,8 @@ from typing import Protocol
 from onebaton.model.cutover import CutoverRecord
 from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
+from onebaton.rollback.downgrade.chain import Chain
+from onebaton.rollback.downgrade.step import Setting
 from onebaton.rollback.model import Difference, Sides
 
 
@@ -61,6 +63,14 @@ class Reversal(Protocol):
         """What the old release cannot hold or run. Read-only.
 
         :param is_thorough: convert every changed row in memory, instead of searching for features.
+        """
+
+    def find_unsupported(
+        self, server: SshTarget, chain: Chain, missing: Collection[str], settings: Sequence[Setting]
+    ) -> Sequence[Finding]:
+        """What a server uses, and an older release of its schema lacks. Read-only.
+
+        :param missing: the drivers and hooks that it lacks, below ``remotes/``.
         """
 
     def convert(

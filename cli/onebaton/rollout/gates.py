@@ -545,16 +545,28 @@ def revoked(situation: Situation) -> Finding:
 
 
 def not_older(situation: Situation) -> Iterator[Finding]:
+    """An older release is a valid target, unless it has another schema: no migrator goes back."""
     desired = situation.desired.image.version
     running = {m.version: m.server.name for m in situation.world.members if m.version is not None}
     newest = max(running, key=version_key, default=desired)
-    if version_key(newest) > version_key(desired):
+    if situation.changes_schema and version_key(newest) > version_key(desired):
         yield Finding(
             "image-older",
-            "the target image is older than the zone",
+            "the target image has an older database schema than the zone",
             f"{running[newest]} runs {newest}, the image has {desired}",
-            f"Bake {newest} or later.",
+            how_to_go_back(situation, newest),
         )
+
+
+def how_to_go_back(situation: Situation, running: str) -> str:
+    if situation.world.kept_servers:
+        way = "The last cut-over is not final, so `onebaton rollback` can undo it."
+    else:
+        way = (
+            "OpenNebula cannot downgrade a database. Only `onebaton restore` of a backup from "
+            "before the upgrade goes back, and loses all later writes."
+        )
+    return f"Set image.version to {running} again, or to another release of its schema. {way}"
 
 
 # Places of the new nodes, and servers outside of the zone
@@ -656,7 +668,7 @@ def no_strays(situation: Situation) -> Iterator[Finding]:
 
 
 def same_schema_only(situation: Situation) -> Iterator[Finding]:
-    if situation.swaps and situation.changes_schema:
+    if situation.swaps and situation.changes_schema and not any(not_older(situation)):
         image = situation.desired.image
         yield Finding(
             "swap-changes-schema",

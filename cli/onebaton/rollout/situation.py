@@ -15,7 +15,7 @@ from onebaton.model.facts import FrontEndFacts
 from onebaton.model.image import UNKNOWN_SCHEMA, Schema
 from onebaton.model.node import Node, NodeSpec, NodeState, node_at
 from onebaton.model.world import Health, Member, World
-from onebaton.model.zone import Quorum, RaftState
+from onebaton.model.zone import Quorum, RaftState, version_key
 from onebaton.rollout.desired import DesiredState, MethodName
 from onebaton.rollout.observed import (
     answers,
@@ -189,6 +189,13 @@ class Situation:
     def changes_schema(self) -> bool:
         required = self.desired.image.schema
         return required != UNKNOWN_SCHEMA and self.schema not in (None, required)
+
+    @property
+    def goes_back(self) -> bool:
+        """Whether the leader is yet to change to an older release of the same schema."""
+        running = self.leader.version if self.leader is not None and self.old_leads else None
+        is_older = version_key(self.desired.image.version) < version_key(running or "")
+        return is_older and not self.changes_schema
 
     @cached_property
     def single(self) -> Member | None:

@@ -72,6 +72,16 @@ class FakeReversal:
     def machine(self, host: SshTarget) -> FakeMachine:
         return find_machine(self.cluster.machines, host)
 
+    def find_unsupported(self, server: SshTarget, _chain, _missing, _settings) -> list[Finding]:
+        vms = self.machine(server).database.tables.get("vm_pool", {})
+        return [
+            Finding(
+                "vtpm", f"VM {key} has a vTPM", "it is new", "End it.", loss=f"row:vm_pool:{key}"
+            )
+            for key, value in vms.items()
+            if value == UNSUPPORTED
+        ]
+
     def stopped(self, host: SshTarget) -> FakeMachine:
         insist(
             not self.machine(host).active, f"the database of {host.name} is changed under its oned"

@@ -250,7 +250,7 @@ def other_schema_wanted(p: Patient) -> None:
 
 
 def older_wanted(p: Patient) -> None:
-    p.lab.desired = desired(of=image("6.8.0"))
+    p.lab.desired = desired(of=image("6.8.0", schema=Schema("6.8.0", "6.8.0")))
 
 
 def revoked(p: Patient) -> None:

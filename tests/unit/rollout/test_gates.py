@@ -280,9 +280,12 @@ def test_an_unknown_schema_of_a_member():
     assert "z-a2" in only_reason(lab, "schema-unknown")
 
 
-def test_an_older_image():
+def test_an_older_release_is_refused_only_for_its_schema():
     lab = zone(desired(3, of=image("6.10.0")), version="6.10.5")
-    assert blockers(lab) == [("image-older", "z-a3 runs 6.10.5, the image has 6.10.0")]
+    assert plan_roll(lab.desired, lab.observe()).steps
+    older = image("6.8.0", schema=Schema("6.8.0", "6.8.0"))
+    lab = zone(desired(3, of=older), version="6.10.5")
+    assert blockers(lab) == [("image-older", "z-a3 runs 6.10.5, the image has 6.8.0")]
 
 
 def test_versions_are_compared_as_numbers():

@@ -1,6 +1,6 @@
 """The port ``Reversal``, over ssh."""
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from functools import partial
@@ -17,6 +17,7 @@ from onebaton.rollback.databases.machines import Machines
 from onebaton.rollback.databases.reading import Follower
 from onebaton.rollback.downgrade.chain import Chain
 from onebaton.rollback.downgrade.obstacles import DRIVER_DIRECTORIES, Obstacles
+from onebaton.rollback.downgrade.step import Setting
 from onebaton.rollback.model import Sides
 from onebaton.rollback.ports import Comparison, Conversion, Reversal
 from onebaton.rollback.refusals import refuse_obstacles, unknown_releases
@@ -52,18 +53,32 @@ class SshReversal(Reversal):
                 scope = {t: {*new.find_keys(t, markers[t])} for t in markers if t in new.tables}
             return [*found, *converter.convert(new, scope)]
 
+    def find_unsupported(
+        self, server: SshTarget, chain: Chain, missing: Collection[str], settings: Sequence[Setting]
+    ) -> Sequence[Finding]:
+        nodes, obstacles = self.machines.nodes, Obstacles(chain, missing)
+        used = self._list_installed(server, settings).get("setting", ()) if settings else ()
+        found = [obstacles.describe(one.file, one) for one in settings if [one.id] in used]
+        if not chain.features and not missing:
+            return found
+        timeout_s = SEARCH_TIMEOUT_S * nodes.ssh.deadline_factor
+        with ExitStack() as closing, Follower(nodes, closing).next_round(server, timeout_s) as read:
+            return [*found, *obstacles.search(read[0], read[0].tables)]
+
+    def _list_installed(
+        self, host: SshTarget, settings: Sequence[Setting]
+    ) -> Mapping[str, Sequence[list[str]]]:
+        script = self.machines.script(
+            "rollback/databases/installed.sh", directories=" ".join(DRIVER_DIRECTORIES)
+        )
+        stdin = "".join(f"{one.id}\t{one.file}\t{one.pattern}\n" for one in settings)
+        return group_rows(self.machines.nodes.run(host, script, "listing the drivers", stdin=stdin))
+
     def _inspect_machines(self, sides: Sides) -> tuple[Obstacles, list[Finding]]:
         """The rules for rows, and the obstacles in the new servers' files."""
         chain = _chain_of(sides)
-        run = partial(
-            self.machines.nodes.run,
-            text=self.machines.script(
-                "rollback/databases/installed.sh", directories=" ".join(DRIVER_DIRECTORIES)
-            ),
-            what="listing the drivers",
-            stdin="".join(f"{one.id}\t{one.file}\t{one.pattern}\n" for one in chain.settings),
-        )
-        old, new = map(group_rows, on_all((sides.old[0], sides.new[0]), run).values())
+        run = partial(self._list_installed, settings=chain.settings)
+        old, new = on_all((sides.old[0], sides.new[0]), run).values()
         before, now = ({row[0] for row in side.get("driver", ())} for side in (old, new))
         obstacles = Obstacles(chain, now.union(*(step.drivers for step in chain.steps)) - before)
         used = (one for one in chain.settings if [one.id] in new.get("setting", ()))

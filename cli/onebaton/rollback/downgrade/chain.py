@@ -37,11 +37,15 @@ Annotations = Mapping[tuple[str, Ref], Sequence[str]]
 
 @dataclass(frozen=True)
 class Chain:
-    """From the schema ``newer`` to the schema ``older``, which ``old_version`` will serve."""
+    """From the schema ``newer`` to the schema ``older``, which ``old_version`` will serve.
+
+    :param new_version: the release that serves now; without it, any of the series of ``newer``.
+    """
 
     older: str
     newer: str
     old_version: str
+    new_version: str = ""
 
     @cached_property
     def steps(self) -> Sequence[Downgrade]:
@@ -64,6 +68,8 @@ class Chain:
 
     def _is_new(self, since: str) -> bool:
         key = version_key(since)
+        if self.new_version and version_key(self.new_version) < key:
+            return False
         return version_key(self.old_version) < key and key[:2] <= version_key(self.newer)[:2]
 
     def drops(self, row: Row) -> bool:

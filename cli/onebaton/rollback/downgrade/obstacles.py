@@ -1,7 +1,7 @@
 """Names what the old release cannot hold or run, with the remedy for each object. No I/O."""
 
 from collections.abc import Collection, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from onebaton.model.finding import Finding
 from onebaton.rollback.downgrade.chain import Chain
@@ -50,6 +50,14 @@ class Obstacles:
         item = name_item(row.table, row.id)
         return (offer(one, item) for one in self._find(row, database, old))
 
+    def search(self, database: NewDatabase, tables: Collection[str]) -> Iterator[Finding]:
+        """Find the objects that an older release of the same schema cannot run."""
+        for table, markers in self.markers.items():
+            rows = (row for m in markers if table in tables for row in database.search(table, m))
+            for row in {row.id: row for row in rows}.values():
+                item = name_item(table, row.id)
+                yield from (replace(one, loss=item) for one in self._find(row, database, None))
+
     def _find(self, row: Row, database: NewDatabase, old: Row | None) -> Iterator[Finding]:
         if row.table == "vm_pool" and row.text("state") == str(DONE):
             return
@@ -64,13 +72,13 @@ class Obstacles:
                 yield Finding(
                     "missing-driver",
                     f"{row} uses {driver}",
-                    "the old servers do not have it in /var/lib/one/remotes",
+                    "the older release's servers do not have it in /var/lib/one/remotes",
                     _REMEDIES.get(row.table, "Give it another driver, or delete it."),
                     subjects=(str(row),),
                 )
 
     def describe(self, subject: str, feature: Feature | Setting) -> Finding:
-        evidence = f"that needs {feature.since}, and the old servers run {self.chain.old_version}"
+        evidence = f"that needs {feature.since}, and the zone would run {self.chain.old_version}"
         what = f"{subject} {feature.what}"
         return Finding(feature.id, what, evidence, feature.remedy, subjects=(subject,))
 

@@ -30,9 +30,11 @@ def follow_up_drivers(change: Change, *, every: bool = False) -> tuple[Outcome, 
     if not settings.sync and remaining and change.alert:
         # A sync would break these hosts, so only their upgrade is advised.
         return "done", remaining
-    if not settings.sync:
-        return "done", (*remaining, *report_outdated(ctx, hypervisors, every=every))
+    if not settings.sync and every:
+        return "done", report_outdated(ctx, hypervisors, every=True)
     outcome, notes = update_drivers(ctx, hypervisors, settings, change.recorder, every=every)
+    if not settings.sync and outcome == "done":
+        notes += report_outdated(ctx, hypervisors)
     return outcome, (*remaining, *notes)
 
 

@@ -19,6 +19,7 @@ from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.step import desired_nodes, leader_of
 from onebaton.workflows.observation import survey_cloud, survey_zones
+from onebaton.workflows.planning.removals import list_unbaked_items
 
 
 def collect_inputs(
@@ -82,7 +83,10 @@ def find_undecided(context: Context, desired: DesiredState, world: World) -> tup
     files = context.catalogue.configuration(desired.image) if desired.image.digest else None
     of_image = review_image(config, files, tuple(host.name for host in hosts))
     # What has left the repository is meant to go.
-    found, provided = context.inspector.take_inventory(hosts), context.definitions.list_provided()
+    nodes = [member.node for member in world.members if member.node is not None]
+    provided = {*context.definitions.list_provided()}
+    provided.update(list_unbaked_items(context, nodes, desired.image))
+    found = context.inspector.take_inventory(hosts)
     foreign = {member.host.name for member in world.members if member.node is None}
     items = (i for i in found.items if i.id not in provided or not foreign.isdisjoint(i.servers))
     return (*review(replace(found, items=(*items,)), config), *of_image)

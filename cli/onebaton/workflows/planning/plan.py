@@ -5,6 +5,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 import onebaton
+from onebaton.cloud.removed import Departure
 from onebaton.concurrency.parallel import in_background
 from onebaton.config.load import load
 from onebaton.config.schema import as_stored
@@ -39,6 +40,8 @@ from onebaton.workflows.forecast import read_durations
 from onebaton.workflows.hypervisors.run import list_host_warnings, observe_hosts
 from onebaton.workflows.observation import observe
 from onebaton.workflows.planning.check_inputs import collect_inputs
+from onebaton.workflows.planning.going_back import judge_going_back
+from onebaton.workflows.planning.removals import find_departures
 from onebaton.workflows.planning.workloads import advise_trials, judge_trials
 from onebaton.workflows.target.outdated import Differences, compare_repository
 from onebaton.workflows.target.renewal import plan_renewal
@@ -60,6 +63,7 @@ class Decision:
     :param effects: on VMs, templates and services, as far as they do not refuse the rollout.
     :param advice: what the operator could still do before the rollout.
     :param renewal: of secrets. It comes first, so that new nodes are copied from current ones.
+    :param departures: what the old leader has only from inputs that the repository has removed.
     """
 
     desired: DesiredState
@@ -75,6 +79,7 @@ class Decision:
     durations: Durations = field(default_factory=Durations)
     effects: tuple[str, ...] = ()
     advice: tuple[str, ...] = ()
+    departures: tuple[Departure, ...] = ()
 
     @property
     def warnings(self) -> tuple[str, ...]:
@@ -82,6 +87,7 @@ class Decision:
         return (
             *self.advice,
             *self.effects,
+            *map(str, self.departures),
             *differences.warnings,
             *differences.follow_ups,
             *self.host_warnings,
@@ -200,8 +206,14 @@ def plan_steps(context: Context, target: Target, world: World) -> Decision:
     if decision.staged.must_continue or target.compare(world).is_committed:
         return decision
     situation = Situation(desired, world)
-    effects, advice = judge_trials(context, situation), advise_trials(context, situation)
-    return replace(decision, effects=effects, advice=advice, renewal=plan_renewal(context, world))
+    going_back = judge_going_back(context, situation, "onebaton plan")
+    return replace(
+        decision,
+        effects=(*going_back, *judge_trials(context, situation)),
+        advice=advise_trials(context, situation),
+        departures=find_departures(context, situation),
+        renewal=plan_renewal(context, world),
+    )
 
 
 def _ask_doctor(

@@ -8,10 +8,12 @@ from onebaton.cutover.prepare import keeping_in_sync
 from onebaton.errors import InterruptedRunError
 from onebaton.rollout.interim import NextAction
 from onebaton.rollout.plan import plan_restarts
+from onebaton.rollout.situation import Situation
 from onebaton.rollout.stages import StagedPlan
 from onebaton.rollout.staging.state import LeaderChangeStep, StageStep
 from onebaton.workflows.change.change import Change, make_step_context
 from onebaton.workflows.hypervisors.run import HostRun
+from onebaton.workflows.planning.going_back import judge_going_back
 from onebaton.workflows.planning.workloads import LastTrials
 from onebaton.workflows.rollout.initial_checks import InitialChecks
 
@@ -27,6 +29,10 @@ class CheckCloud(StageStep):
 
     initial: InitialChecks
     hosts: HostRun
+
+    def __post_init__(self) -> None:
+        if (cloud := self.initial.change.cloud) is not None:
+            cloud.departures = self.initial.decision.departures
 
     def take(self, staged: StagedPlan) -> NextAction:
         change = self.initial.change
@@ -125,7 +131,9 @@ class UpdateNewNodes(LeaderChangeStep):
         self.initial.require_nothing_added(
             staged.world, is_current=self.initial.is_current(FRESH_S)
         )
-        if (cloud := self.initial.change.cloud) is not None:
-            cloud.update_nodes(self.staging.desired, staged)
+        change, desired = self.initial.change, self.staging.desired
+        if change.cloud is not None:
+            change.cloud.update_nodes(desired, staged)
+        judge_going_back(change.context, Situation(desired, staged.world), change.resume_command)
         self._is_done = True
         return NextAction.OBSERVE_AGAIN
