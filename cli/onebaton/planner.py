@@ -12,6 +12,7 @@ from onebaton.cutover.step import CutOver
 from onebaton.model.fields import NOT_IN_JSON
 from onebaton.model.finding import refuse_if_any
 from onebaton.model.world import World
+from onebaton.model.zone import version_key
 from onebaton.rollout.desired import CutoverOptions, DesiredState, MethodName
 from onebaton.rollout.gates import require_gates, same_schema_only
 from onebaton.rollout.observed import served_cutover
@@ -27,6 +28,8 @@ from onebaton.rollout.plan import (
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.retire import Swap
+
+LOGIN_WARNING = "users of the web interface have to log in again after the leader has changed"
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,27 +109,50 @@ def describe_roll(
     situation, last_cutover = Situation(desired, world), world.last_cutover
     warnings = (*_step_warnings(desired, plan), *kept_generation(last_cutover))
     if (method := cut_method(situation, plan)) is not None:
-        title, strategy = f"cut zone {desired.zone} over", f"cut-over, {METHODS[method]}"
+        strategy = f"cut-over, {METHODS[method]}"
         short_reason, effect = _cut_reason(situation), _cut_effect(situation)
         details = _rehearsed_cut(situation, dated=dated)
         warnings = (*_cut_warnings(situation), *warnings)
     else:
-        title, strategy = f"roll zone {desired.zone}", desired.strategy
+        strategy = desired.strategy
         short_reason, effect = _roll_reason(situation, plan), _roll_effect(situation, plan)
         details = _rolled_in_clone(situation, dated=dated)
     # During a cut-over no server may answer; its record shows which version the zone ran.
     recorded = last_cutover.version if last_cutover and world.cutting else None
+    from_version = world.leader.version if world.leader is not None else recorded
     return PlanView(
-        title=title,
+        title=f"{_choose_verb(from_version, desired.image.version)} zone {desired.zone}",
         strategy=strategy,
         reason=short_reason + details,
-        from_version=world.leader.version if world.leader is not None else recorded,
+        from_version=from_version,
         to_version=desired.image.version,
         steps=tuple(describe_step(*numbered) for numbered in enumerate(plan, start=1)),
         warnings=warnings,
         short_reason=short_reason,
         effect=effect,
     )
+
+
+def _choose_verb(from_version: str | None, to_version: str) -> str:
+    if from_version is None or from_version == to_version:
+        return "update"
+    return "upgrade" if version_key(from_version) < version_key(to_version) else "downgrade"
+
+
+def headline(title: str, from_version: str | None, to_version: str) -> str:
+    """A plan's title with its versions: ``Upgrade zone shop from 6.10.0 to 7.4.0``."""
+    title = title[:1].upper() + title[1:]
+    if from_version == to_version:
+        return f"{title}, which stays on {to_version}"
+    return (
+        f"{title} from {from_version} to {to_version}"
+        if from_version
+        else f"{title} to {to_version}"
+    )
+
+
+def describe_loss(table: str, rows: str) -> str:
+    return f"rows of {table} are lost, as accepted: {rows} in the rehearsal"
 
 
 def cut_method(situation: Situation, plan: Plan) -> MethodName | None:
@@ -195,7 +221,7 @@ def _step_warnings(desired: DesiredState, plan: Plan) -> Iterator[str]:
             "ssh host keys: remove the old keys from known_hosts files"
         )
     if desired.has_web_interface and any(isinstance(s, HandOver | CutOver) for s in plan.steps):
-        yield "users of the web interface have to log in again after the leader has changed"
+        yield LOGIN_WARNING
     if plan.steps and desired.syncs_hypervisors:
         yield "the drivers of the hypervisors are updated at the end"
 
@@ -236,7 +262,7 @@ def _cut_warnings(situation: Situation) -> Iterator[str]:
     if found is None or situation.cutting:
         return
     for table in sorted(found.losses.keys() & cut.accepted.tables):
-        yield f"rows of {table} are lost, as accepted: {found.losses[table]} in the rehearsal"
+        yield describe_loss(table, found.losses[table])
     for table in sorted(cut.accepted.tables - found.losses.keys()):
         yield f"{table} was accepted to lose rows and lost none in the rehearsal"
     if cut.method == "auto" and not found.ahead_proven:

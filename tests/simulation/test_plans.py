@@ -487,7 +487,7 @@ def test_a_comment_says_when_there_is_no_plan(zone: Commands):
     file = zone.folder / "comment.md"
     assert zone.run("plan", "--markdown", str(file)) == 4
     text = file.read_text()
-    assert text.startswith("<!-- onebaton-plan zone=z -->\n### zone z: there is no plan\n")
+    assert text.startswith("<!-- onebaton-plan zone=z -->\n### There is no plan for zone z\n")
     assert "server 2 (z-a3) is unhealthy" in text
 
 

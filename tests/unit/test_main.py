@@ -232,7 +232,7 @@ def test_plan_says_by_its_status_whether_there_is_something_to_do(
 ):
     monkeypatch.setattr(proposal, "make_plan", lambda *_: (plan_view(steps=steps), ""))
     assert main.main(["plan"]) == status
-    assert "6.10.0 → 6.10.5 (surge)" in capsys.readouterr().out
+    assert "from 6.10.0 to 6.10.5" in capsys.readouterr().out
 
 
 @pytest.mark.parametrize(

@@ -17,7 +17,7 @@ def test_a_surge_of_three_line_by_line():
     lab = zone(desired(3))
     world = lab.observe()
     view = describe_roll(lab.desired, world, plan_roll(lab.desired, world))
-    assert view.title == "roll zone z"
+    assert view.title == "upgrade zone z"
     assert view.reason == "3 of 3 servers are not on the target image"
     assert (view.from_version, view.to_version) == ("6.10.0", "6.10.5")
     assert [f"{row.number} {row.what} ({row.quorum})" for row in view.steps] == [
@@ -73,7 +73,7 @@ def view_of(lab: Lab) -> PlanView:
 
 def test_a_cut_over_with_the_held_stand_by_line_by_line():
     view = view_of(zone(next_release(3)))
-    assert view.title == "cut zone z over"
+    assert view.title == "upgrade zone z"
     assert view.strategy == "cut-over, with the held stand-by"
     assert view.reason == (
         "the database schema changes from 6.10.0 to 7.0.0 by shared/6.10.0_to_7.0.0.rb, "
@@ -137,7 +137,7 @@ def test_a_cut_over_that_was_begun_and_one_that_is_done():
     while plan := plan_roll(lab.desired, lab.observe()).steps:
         lab.do(plan[0])
     view = view_of(lab)
-    assert (view.title, view.steps) == ("roll zone z", ())
+    assert (view.title, view.steps) == ("update zone z", ())
     assert view.warnings == (
         "the old generation (z-a1, z-a2, z-a3) is kept: `onebaton rollback` brings it back, "
         "`onebaton finalize` ends that option",

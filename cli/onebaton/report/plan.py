@@ -1,6 +1,6 @@
-"""A plan on the terminal: the change, its effect on users, its duration, and what to decide."""
+"""A plan on the terminal: the change, its effect on users, its duration, and its warnings."""
 
-from onebaton.planner import PlanView
+from onebaton.planner import PlanView, headline
 from onebaton.report.parts import Columns, Line, Parts, format_duration
 from onebaton.util.plural import plural
 
@@ -8,8 +8,7 @@ _INDENT = "  "
 
 
 def describe_plan(view: PlanView, *, verbose: bool) -> Parts:
-    versions = f"{view.from_version or 'unknown'} → {view.to_version}"
-    yield Line(f"{view.title}: {versions} ({view.strategy})", "bold")
+    yield Line(headline(view.title, view.from_version, view.to_version), "bold")
     reason = view.reason if verbose else view.short_reason or view.reason
     yield Line(f"why: {reason}", further=_INDENT)
     for change in view.changes:
@@ -18,15 +17,15 @@ def describe_plan(view: PlanView, *, verbose: bool) -> Parts:
         yield from _list_warnings(view)
         yield Line("nothing to do", "green")
         return
+    yield Line(f"method: {view.strategy}", further=_INDENT)
     if view.effect:
         yield Line(f"effect on users: {view.effect}", further=_INDENT)
     if view.duration_s is not None:
         yield f"{format_duration(view.duration_s)}, without soaks and approvals"
     if view.warnings:
-        yield f"to decide: whether you accept {plural(len(view.warnings), 'warning')}"
+        subject = "it does" if len(view.warnings) == 1 else "they do"
+        yield f"{plural(len(view.warnings), 'warning')}; {subject} not block this plan"
         yield from _list_warnings(view)
-    else:
-        yield "to decide: nothing"
     yield from _list_details(view) if verbose else _list_steps(view)
 
 

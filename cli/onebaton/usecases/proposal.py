@@ -9,18 +9,18 @@ from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.model.finding import BlockedError
 from onebaton.planner import PlanView, plan_roll
 from onebaton.review import plan_file
-from onebaton.review.artefact import Artefact, WrittenPlan
+from onebaton.review.artefact import WrittenPlan
 from onebaton.review.comment import plan_comment, refusal_comment, rollback_comment
-from onebaton.rollback.downgrade.chain import Chain
-from onebaton.rollout.observed import schema_of
 from onebaton.rollout.situation import Situation
+from onebaton.usecases.background import collect_background
 from onebaton.usecases.bake import bake
 from onebaton.usecases.rehearse import rehearse
 from onebaton.usecases.revert import is_reverted, plan_revert
 from onebaton.workflows.losses import suggesting_settings
 from onebaton.workflows.observation import observe
-from onebaton.workflows.planning.plan import HOUR_S, Decision, compose_plan, read_key, show_plan
+from onebaton.workflows.planning.plan import HOUR_S, compose_plan, read_key, show_plan
 from onebaton.workflows.planning.workloads import needs_trials
+from onebaton.workflows.target.locked import ImageLock
 from onebaton.workflows.target.target import Target
 
 
@@ -73,7 +73,10 @@ def _propose(context: Context, request: PlanRequest) -> tuple[PlanView, WrittenP
     if is_reverted(context):
         view, rollback = plan_revert(context)
         command = options.command_line("rollout" if request.out else "rollback")
-        return view, rollback, rollback_comment(rollback, command=command)
+        record = context.notes.cutover.load()
+        is_begun = record is not None and record.rollback is not None
+        return view, rollback, rollback_comment(rollback, is_begun=is_begun, command=command)
+    locked = ImageLock(context).fitting
     if request.bakes:
         bake(context, force=False)
     if request.rehearses:
@@ -81,12 +84,8 @@ def _propose(context: Context, request: PlanRequest) -> tuple[PlanView, WrittenP
     if request.out is None and request.markdown is None:
         return show_plan(context), None, ""
     decision, artefact = compose_plan(context, observe(context, with_rate=True))
-    comment = plan_comment(
-        artefact,
-        command=options.command_line("rollout"),
-        rollback=_describe_rollback(decision, artefact),
-        rehearsal=decision.desired.cut.rehearsal if artefact.rehearsal else None,
-    )
+    background = collect_background(context, decision, artefact, locked=locked)
+    comment = plan_comment(artefact, background, command=options.command_line("rollout"))
     return decision.describe(), artefact, comment
 
 
@@ -116,17 +115,3 @@ def _needs_rehearsal(context: Context, situation: Situation) -> bool:
     except BlockedError as error:
         return any(finding.id in NEEDS_REHEARSAL for finding in error.findings)
     return False
-
-
-def _describe_rollback(decision: Decision, artefact: Artefact) -> str:
-    old, desired = schema_of(decision.world), decision.desired
-    if artefact.cut_way is None:
-        later = "reverting the commit" if artefact.changes else "a rollout of the former image"
-        return f"until the hand-over by `abort`; afterwards by {later}"
-    if desired.role == "master":
-        return "**not possible** once a slave has newer records of this master"
-    if desired.role == "slave":
-        return "until `finalize`, but **without the writes since the cut**: the zone is federated"
-    if old is None or not Chain(old.local, desired.image.schema.local, old.local).is_complete:
-        return "until `finalize`, but **without the writes since the cut**: there is no conversion"
-    return "until `finalize`, with all writes, unless an object uses a feature of the new release"

@@ -34,7 +34,7 @@ def plan_revert(context: Context) -> tuple[PlanView, RollbackArtefact]:
         refuse_obstacles(find_obstacles(context, world, record, is_thorough=True))
     hosts = "the hypervisors get the old drivers, and keep their packages"
     view = PlanView(
-        title=f"roll zone {world.zone.name} back",
+        title=f"roll back zone {world.zone.name}",
         strategy="with all writes since the cut",
         reason="image.version is that of the old servers: `onebaton rollback` brings them back",
         from_version=world.leader.version if world.leader is not None else None,

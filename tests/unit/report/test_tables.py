@@ -120,7 +120,7 @@ def test_a_plan_shows_what_why_and_with_which_quorum(monkeypatch):
     )
     view = PlanView("roll lab", "surge", "same schema", "6.10.0", "6.10.5", rows, ("slow disk",))
     text = shown(view, monkeypatch)
-    assert text.startswith("roll lab: 6.10.0 → 6.10.5 (surge)\nwhy: same schema\n")
+    assert text.startswith("Roll lab from 6.10.0 to 6.10.5\nwhy: same schema\n")
     lines = [" ".join(line.split()) for line in text.splitlines()]
     assert {"1 join n4", "2 retire n1"} <= {*lines}
     assert "during step 1, the zone loses its quorum if another server fails" in lines
@@ -133,7 +133,7 @@ def test_a_plan_shows_what_why_and_with_which_quorum(monkeypatch):
 def test_an_empty_plan_is_reported(monkeypatch):
     view = PlanView("roll lab", "surge", "all is done", None, "6.10.5", ())
     text = shown(view, monkeypatch)
-    assert "unknown → 6.10.5" in text
+    assert "lab to 6.10.5" in text
     assert "nothing to do" in text
 
 
@@ -284,13 +284,14 @@ def test_a_plan_leads_with_what_matters_and_fits_a_screen(monkeypatch):
         jobs=("/etc/cron.d/purge moves",),
     )
     lines = shown(view, monkeypatch).splitlines()
-    assert lines[:5] == [
-        "cut zone z over: 6.10.0 → 7.0.2 (cut-over, with the held stand-by)",
+    assert lines[:6] == [
+        "Upgrade zone z from 6.10.0 to 7.0.2",
         "why: the database schema changes from 6.10.0 to 7.0.0",
+        "method: cut-over, with the held stand-by",
         "effect on users: the API pauses once for about 2.6 s, as the rehearsal estimates; "
         "VMs keep running",
         "estimated duration: about 6 minutes, without soaks and approvals",
-        "to decide: whether you accept 1 warning",
+        "1 warning; it does not block this plan",
     ]
     assert len(lines) <= 24
     detailed = shown(view, monkeypatch, verbose=True)
