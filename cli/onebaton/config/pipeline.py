@@ -1,7 +1,7 @@
 """Fits a cluster's CI workflows to its git repository, and then writes them."""
 
 import os.path
-from collections.abc import Iterable
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -57,7 +57,9 @@ def fit_pipeline(system: System, path: Path, *, branch: str | None = None) -> Pi
         else:
             files[ENTRY] = f"include:\n  - local: {jobs}\n"
     directory = f".{system}/onebaton"
-    _require_committable(checkout, files, directory)
+    # Without its lock file, a commit would not name its image. A channel has none.
+    locks = [] if settings.image.channel else [config.with_suffix(".lock").as_posix()]
+    _require_committable(checkout, [*files, *locks], directory)
 
     needs += [
         f"The zone of {other.config} is also named {other.zone}, so the jobs of both would share "
@@ -113,23 +115,23 @@ def _require_plain_names(checkout: Checkout, config: Path, branch: str) -> None:
         )
 
 
-def _require_committable(checkout: Checkout, workflows: Iterable[str], directory: str) -> None:
+def _require_committable(checkout: Checkout, files: Sequence[str], directory: str) -> None:
     """Refuse to write what a commit would leave out, or would store in another form.
 
     Inside of ``directory``, onebaton's own .gitignore and .gitattributes take precedence.
     """
     if linked := [
         name
-        for name in (*workflows, directory)
+        for name in (*files, directory)
         if (checkout.root / name).resolve() != checkout.root / name
     ]:
         raise UsageError(
             "the pipeline's files would be behind a symbolic link",
             details=linked,
-            resolution="Replace the link with a directory, then run the same command again.",
+            resolution="Replace the link with a copy, then run the same command again.",
         )
-    ignored = checkout.find_ignored([*workflows, f"{directory}/.gitignore"])
-    filtered = checkout.find_filtered(workflows)
+    ignored = checkout.find_ignored([*files, f"{directory}/.gitignore"])
+    filtered = checkout.find_filtered(files)
     if ignored or filtered:
         raise UsageError(
             "git would not commit the pipeline's files as they are, so none was written",

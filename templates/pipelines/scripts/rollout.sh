@@ -4,12 +4,15 @@
 # report.md is the comment, and report.html is the full report if the run saved one.
 # A rollout that waits for an approval (status 3) has not failed.
 #
+# ONEBATON_CONFIG      the cluster's configuration
 # ONEBATON_ZONE        name of the zone; identifies the comment
 # ONEBATON_BREAK_LOCK  true: take over the lock of a job that was killed
 # RUN_URL              link to this pipeline run
 set -euo pipefail
 # shellcheck source-path=SCRIPTDIR source=logged.sh
 . "$(dirname "$0")/logged.sh"
+# shellcheck source-path=SCRIPTDIR source=lock.sh
+. "$(dirname "$0")/lock.sh"
 
 rm -f report.md report.html report.json before.json rollout.log
 newest() { onebaton report last --format json --out "$1" > /dev/null 2>&1 || rm -f "$1"; }
@@ -44,6 +47,20 @@ else
   printf '~~~~text\n%s\n~~~~\n' "$(tail -c 20000 rollout.log)" >> report.md
 fi
 rm -f before.json
+
+# The rollout has written the lock file if the merged commit did not name its image.
+pass_lock_on() {
+  if [ -n "${GITHUB_OUTPUT:-}" ]; then
+    # On GitHub only another job may write to the repository.
+    printf 'lock=%s\n' "$(gzip < "$lock" | base64 --wrap 0)" >> "$GITHUB_OUTPUT"
+  else
+    propose_lock
+  fi
+}
+if [ "$status" -eq 0 ] && ! "$is_cancelled" && is_lock_changed && ! pass_lock_on; then
+  printf '\n%s could not be proposed. Run onebaton images lock, and commit the file.\n' "$lock" |
+    tee --append report.md
+fi
 if [ "$status" -eq 3 ]; then
   status=0
 fi

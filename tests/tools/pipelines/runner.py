@@ -32,6 +32,9 @@ def run():
         if option in argv:
             with open(argv[argv.index(option) + 1], "w") as file:
                 file.write(text)
+    for path, text in response.get("files", {}).items():
+        with open(path, "w") as file:
+            file.write(text)
     with open(f"{directory}/responses.json", "w") as file:
         json.dump(responses | response.get("then", {}), file)
     print(response.get("out", ""))
@@ -71,7 +74,7 @@ class Runner:
         (self.bin / name).chmod(0o755)
 
     def respond(self, **responses: dict) -> None:
-        """Set each command's ``status``, ``out``, ``writes``, and ``then``: later responses."""
+        """Set each response: ``status``, ``out``, ``writes``, ``files``, and ``then`` for later."""
         (self.directory / "responses.json").write_text(json.dumps(responses))
         (self.directory / "calls").write_text("")
 

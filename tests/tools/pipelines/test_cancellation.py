@@ -46,6 +46,7 @@ def test_a_cancelled_job_completes_the_cut(system: str, tmp_path: Path, leader: 
     )
     program.chmod(0o755)
     env = {"PATH": f"{tmp_path}:/usr/bin:/bin", "ONEBATON_ZONE": "z", "RUN_URL": "none"}
+    env["ONEBATON_CONFIG"] = "cluster.yaml"
     job = JOBS[system](checkout, ON_MERGE, env)
     job.running.wait_for_line(FROZEN, timeout_s=TIMEOUT_S)
     job.cancel()

@@ -27,7 +27,7 @@ TOKEN, JOB_TOKEN = "token-of-the-bot", "token-of-one-job"
 BOT = "github-actions[bot]"
 HEAD = "a" * 40
 RUN_URL = "https://ci.example.org/runs/5"
-REBAKE_BRANCH = "onebaton-rebake-lab"
+REBAKE_BRANCH, LOCK_BRANCH = "onebaton-rebake-lab", "onebaton-lock-lab"
 PENDING_PLAN = {"status": 3, "writes": {"--out": "planned", "--markdown": f"{PLAN}\nthe plan"}}
 REFUSAL = {"status": 4, "out": "error: z-a2 is unhealthy"}
 #: During its backup, only the job's script gets a signal, as on GitHub.
@@ -156,9 +156,17 @@ def respond_to_rollout(runner: Runner, status: int, *, saves_report: bool = True
 
 
 def respond_to_rebake(runner: Runner, version: str) -> None:
-    packages = {"--packages": f"openssl {version}\n"}
-    rebake = {"status": 3, "out": f"openssl 3.0.16 {version}", "writes": packages}
+    files = {"cluster.lock": f"openssl {version}\n"}
+    rebake = {"status": 3, "out": f"openssl 3.0.16 {version}", "files": files}
     runner.respond(rebake=rebake, plan=PENDING_PLAN)
+
+
+def commit_lock(runner: Runner, text: str) -> None:
+    (runner.checkout / "cluster.lock").write_text(text)
+    git(runner.checkout, "add", "cluster.lock")
+    git(runner.checkout, "commit", "--quiet", "--message", "Lock the image")
+    sha = git(runner.checkout, "rev-parse", "main")
+    runner.env |= {"GITHUB_SHA": sha, "CI_COMMIT_SHA": sha}
 
 
 def test_pending_changes_are_a_successful_plan(runner):
@@ -364,7 +372,25 @@ def test_a_cancelled_nightly_job_lets_its_command_finish_and_starts_no_other(run
 
 
 @both_systems
+@pytest.mark.parametrize("config", ["cluster.yaml", "zones.d/prod"])
+def test_the_running_image_is_locked_before_any_rebake(runner, service, config):
+    lock = str(Path(config).with_suffix(".lock"))
+    (runner.checkout / lock).parent.mkdir(exist_ok=True)
+    runner.respond(images={"files": {lock: "running\n"}})
+    result = runner.script("rebake.sh", ONEBATON_CONFIG=config)
+    assert (result.status, runner.calls) == (0, ["images lock --plain"]), result.output
+    assert len(service.proposed) == 1
+    assert git(service.origin, "show", f"{LOCK_BRANCH}:{lock}") == "running"
+
+
+def test_a_first_lock_file_never_names_a_rebaked_image(runner, service):
+    runner.respond(images={"status": 2}, rebake={"status": 3, "files": {"cluster.lock": "newer"}})
+    assert (runner.script("rebake.sh").status, service.proposed) == (3, [])
+
+
+@both_systems
 def test_newer_packages_are_proposed_in_one_pull_request(runner, service, system):
+    commit_lock(runner, "openssl 3.0.16\n")
     runner.respond(rebake={})
     assert runner.script("rebake.sh").status == 0
     assert service.proposed == []
@@ -380,32 +406,67 @@ def test_newer_packages_are_proposed_in_one_pull_request(runner, service, system
         source, target, text = (proposal[field] for field in fields)
         assert (source, target) == (REBAKE_BRANCH, "main")
         assert f"openssl 3.0.16 {version}" in text
-        assert f"{PLAN}\nthe plan" in text
-        assert git(service.origin, "show", f"{source}:cluster.packages") == f"openssl {version}"
+        assert text.startswith(f"{PLAN}\nthe plan")
+        assert git(service.origin, "show", f"{source}:cluster.lock") == f"openssl {version}"
 
-    # The same packages create no commit, so the plan and its approval stay valid.
+    # The same image creates no commit, so the plan and its approval stay valid.
     service.requests.clear()
     assert runner.script("rebake.sh").status == 0
     assert [path for method, path in service.requests if method == "POST"] == []
 
     # Merged, but not rolled out.
-    (runner.checkout / "cluster.packages").unlink()
-    git(service.origin, "merge", "--quiet", REBAKE_BRANCH)
+    commit_lock(runner, "openssl 3.0.18\n")
     service.proposed.clear()
     assert (runner.script("rebake.sh").status, service.proposed) == (3, [])
-
-    # The file exists on main by now.
-    respond_to_rebake(runner, "3.0.19")
-    sha = git(service.origin, "rev-parse", "main")
-    assert runner.script("rebake.sh", GITHUB_SHA=sha, CI_COMMIT_SHA=sha).status == 0
 
 
 @gitlab_only
 def test_gitlab_needs_a_token_to_propose_packages(runner):
+    commit_lock(runner, "openssl 3.0.16\n")
     respond_to_rebake(runner, "3.0.17")
     result = runner.script("rebake.sh", ONEBATON_GITLAB_TOKEN="")
     assert result.status == 69
     assert "ONEBATON_GITLAB_TOKEN is not set" in result.output
+
+
+@both_systems
+@pytest.mark.parametrize(
+    ("committed", "status", "is_proposed"),
+    [
+        ("old\n", 0, True),
+        ("new\n", 0, False),
+        ("", 0, False),
+        ("old\n", 3, False),
+        ("old\n", 1, False),
+    ],
+    ids=["changed", "unchanged", "untracked", "waiting", "failed"],
+)
+def test_a_finished_rollout_proposes_its_lock_file(runner, service, committed, status, is_proposed):
+    if committed:
+        commit_lock(runner, committed)
+    runner.respond(report={}, rollout={"status": status, "files": {"cluster.lock": "new\n"}})
+    if runner.system == "gitlab":
+        assert run_gitlab_job(runner, "resume").status == (status == 1)
+    else:
+        (output := runner.directory / "output").touch()
+        assert run_github_step(runner, "rollout", GITHUB_OUTPUT=str(output)).status == (status == 1)
+        assert service.requests == []
+        if content := output.read_text().removeprefix("lock=").strip():
+            git(runner.checkout, "restore", "cluster.lock")
+            workflow = read_yaml(runner.checkout / ".github/workflows/onebaton-cluster-rollout.yml")
+            result = runner.shell(workflow["jobs"]["lock"]["steps"][-1]["run"], CONTENT=content)
+            assert result.status == 0, result.output
+    assert len(service.proposed) == is_proposed
+    if is_proposed:
+        assert git(service.origin, "show", f"{LOCK_BRANCH}:cluster.lock") == "new"
+
+
+@gitlab_only
+def test_a_rollout_stays_finished_if_its_lock_file_cannot_be_proposed(runner):
+    commit_lock(runner, "old\n")
+    runner.respond(report={}, rollout={"files": {"cluster.lock": "new\n"}})
+    assert run_gitlab_job(runner, "resume", ONEBATON_GITLAB_TOKEN="").status == 0
+    assert "cluster.lock could not be proposed" in runner.read("report.md")
 
 
 def build_wheel(directory: Path) -> Path:

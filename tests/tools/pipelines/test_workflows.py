@@ -96,7 +96,7 @@ def test_actionlint_passes(repository):
 
 def test_shellcheck_passes(repository, github, gitlab, tmp_path):
     scripts = sorted(repository.glob(".git[hl]*/onebaton/*.sh"))
-    assert len(scripts) == 20
+    assert len(scripts) == 22
     blocks = [step["run"] for job in github.values() for step in job["steps"] if "run" in step]
     for job in gitlab.values():
         lines = [*job["before_script"], *job["script"]]
@@ -115,6 +115,7 @@ def test_github_jobs_have_only_their_own_credentials(workflows, github):
         "night": {"AWS_NIGHT_ROLE"},
         "rebake": {"AWS_BAKE_ROLE"},
         "rollout": {*ROLLOUT_PRIVILEGES, "SIGN_KEY"},
+        "lock": set(),
     }
     assert all(workflow["permissions"] == {} for workflow in workflows.values())
     writable = {
@@ -127,7 +128,10 @@ def test_github_jobs_have_only_their_own_credentials(workflows, github):
         "night": {"id-token"},
         "rebake": {"contents", "id-token", "pull-requests"},
         "rollout": {"id-token", "pull-requests"},
+        "lock": {"contents", "pull-requests"},
     }
+    assert github["lock"]["runs-on"] == github["check"]["runs-on"]
+    assert github["lock"]["continue-on-error"] is True
     for job in github.values():
         checkout = job["steps"][step_index(job, "actions/checkout@")]
         assert checkout["with"] == {"persist-credentials": False}
@@ -136,7 +140,7 @@ def test_github_jobs_have_only_their_own_credentials(workflows, github):
 def test_github_steps_get_the_token_only_if_they_call_the_api(github):
     for job in github.values():
         for step in job["steps"]:
-            calls_api = re.search(r"(comment|reviewed-plan|rebake)\.sh", step.get("run", ""))
+            calls_api = re.search(r"(comment|reviewed-plan|rebake|lock)\.sh", step.get("run", ""))
             assert ("github.token" in json.dumps(step)) == bool(calls_api), step
 
 

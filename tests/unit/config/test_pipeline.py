@@ -1,7 +1,9 @@
 """What the workflows are called, and what they contain."""
 
 import importlib
+import json
 import re
+from fnmatch import fnmatch
 from pathlib import Path
 
 import pytest
@@ -41,6 +43,19 @@ def test_each_cluster_has_workflows_of_its_own(place, slug):
     directory = place.rpartition("/")[0]
     assert (f'paths: ["{directory}/**", ".github/**"]' in rollout) is bool(directory)
     assert ("paths: [" in rollout) is bool(directory)
+
+
+@pytest.mark.parametrize("system", ["github", "gitlab"])
+def test_a_copied_lock_file_starts_the_jobs_of_its_cluster_only(system):
+    filters = re.findall(
+        r"(?:paths|changes): (\[\".*)", "".join(render(system, "prod/cluster.yaml").values())
+    )
+    assert len(filters) >= 2
+    for patterns in map(json.loads, filters):
+        # In both systems, **/ also matches no directory.
+        globs = [pattern.replace("**/", "") for pattern in patterns]
+        assert any(fnmatch("prod/cluster.lock", glob) for glob in globs)
+        assert not any(fnmatch("staging/cluster.lock", glob) for glob in globs)
 
 
 @pytest.mark.parametrize("system", ["github", "gitlab"])
@@ -104,7 +119,8 @@ COMMAND_LINES = (
     ("report backup create", "backup create --plain"),
     ("report drill", "drill --plain"),
     ("report backup prune", "backup prune --plain"),
-    ('onebaton rebake --plain --packages "$packages"', "rebake --plain --packages p"),
+    ("onebaton rebake --plain >", "rebake --plain"),
+    ("onebaton images lock --plain", "images lock --plain"),
 )
 
 
@@ -118,7 +134,7 @@ def test_the_commands_take_what_the_workflows_say(text, words):
     module, _ = COMMANDS[name]
     app = importlib.import_module(f"onebaton.commands.{module}").app
     command = typer.main.get_command(app).commands[name]
-    if name in ("backup", "config", "report"):
+    if name in ("backup", "config", "images", "report"):
         command = command.commands[arguments.pop(0)]
     # Parsed, and not run; an option that is none raises.
     context = command.make_context(name, list(arguments))

@@ -107,7 +107,7 @@ def test_nothing_is_written_if_one_file_blocks(repository):
 
 @pytest.mark.parametrize("system", ["github", "gitlab"])
 @pytest.mark.parametrize(
-    "ignored", ["*.whl\npackages/\n*.sh\n*.txt\n", "*\n!*/\n!*.yml\n!*.yaml\n!.git*\n"]
+    "ignored", ["*.whl\npackages/\n*.sh\n*.txt\n", "*\n!*/\n!*.yml\n!*.yaml\n!*.lock\n!.git*\n"]
 )
 def test_a_clone_has_the_scripts_and_wheels_as_they_were_written(ready, system, ignored):
     add(ready, ".gitignore", ignored)
@@ -125,6 +125,7 @@ def test_a_clone_has_the_scripts_and_wheels_as_they_were_written(ready, system, 
     [
         (".gitignore", ".*", ".* (.gitignore, line 1)"),
         (".gitignore", "onebaton/", "onebaton/ (.gitignore, line 1)"),
+        (".gitignore", "*.lock", "cluster.lock is ignored by the rule *.lock"),
         (".git/info/exclude", "*.yml", "*.yml (.git/info/exclude, line 1)"),
         (".gitattributes", "*.yml filter=lfs", "filter=lfs"),
     ],
