@@ -30,7 +30,7 @@ _NOTES = (
     *(_CUTOVER, "definitions.json", "rollout.json", "stages.json", "replace.json"),
     *("switchover.json", "restore.json", "cloud.json", "hypervisors.json", "names.json"),
     *("kept-drivers.json", "recovery.json", "local-files.json", "backup.json"),
-    "set-aside.json",
+    *("set-aside.json", catalogue.PREVIOUS),
 )
 _DIRECTORIES = (OVERLAYS, catalogue.CHANNELS, catalogue.REVOKED)
 #: A copy adds to these.
@@ -204,6 +204,7 @@ class StateCopy:
         context, record = self.context, self.context.notes.cutover.load()
         digests = {node.spec.image_digest for node in nodes} | {record and record.image_digest}
         digests |= {channel.digest for channel in context.catalogue.channels()}
+        digests.update(context.catalogue.previous())
         keys = [*_NOTES, *(key for prefix in _DIRECTORIES for key in context.store.keys(prefix))]
         for image in context.catalogue.list():
             keys += catalogue.keys_of(image.name) if image.digest in digests else ()
