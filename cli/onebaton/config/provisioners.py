@@ -51,4 +51,4 @@ def _list_texts(key: str, value: object) -> Iterator[str]:
         for entry in value.values() if isinstance(value, dict) else value:
             yield from _list_texts(key, entry)
     elif not isinstance(value, int | float):
-        raise ValueError(f"`{key}` has an empty value, or one that needs quotes")
+        raise ValueError(f"`{key}` has an empty value, or one that needs quotes")  # noqa: TRY004 - for pydantic
