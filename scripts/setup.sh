@@ -6,7 +6,7 @@
 #   setup.sh operator CONFIG [bake] the tools for the configured platform, and for baking its images
 #   setup.sh demo                   the tools for a zone of containers on this machine
 #   setup.sh tests                  the tools for all tests
-#   setup.sh runners                the local runners of GitHub and GitLab, for the longer tests
+#   setup.sh runners                the local runners of GitHub and GitLab, and Ansible, for the longer tests
 #   setup.sh mysql                  a MySQL 8 server, for the acceptance tests
 #   setup.sh seaweedfs              an S3 server, for the acceptance tests
 #   setup.sh clean                  destroys the zones of the demo and the tests
@@ -175,8 +175,9 @@ install_for_tests() {
         log "actionlint is not on PATH: its test will be skipped"
 }
 
-# The programs that run the generated pipelines in `make test-faults`.
+# The programs that run the generated pipelines and the playbooks in `make test-faults`.
 install_runners() {
+    install_packages ansible-core
     has act || install_from_conda_forge act act || log "act is not on PATH: its tests will be skipped"
     has gitlab-ci-local && return 0
     if has npm; then
