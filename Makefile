@@ -8,7 +8,7 @@ SHELL := /bin/bash
 # recompile the whole package.
 unexport PYTHONDONTWRITEBYTECODE
 
-CONFIG ?= cluster.yaml
+CONFIG ?= $(or $(ONEBATON_CONFIG),cluster.yaml)
 VERSION ?=
 ACCEPT ?=
 PLAN ?=
@@ -34,6 +34,18 @@ args = --config $(CONFIG) $(if $(VERSION),--version $(VERSION))
 losses = $(foreach table,$(ACCEPT),--accept-loss $(table))
 
 until = $(if $(UNTIL),--until $(UNTIL))
+planned = $(if $(PLAN),--plan $(PLAN))
+# make's own default of AS is the assembler, `as`.
+approver = $(if $(filter-out default,$(origin AS)),$(AS))
+is_on = $(filter-out 0 no false,$($(1)))
+yes = $(if $(call is_on,YES),--yes)
+
+# A variable that holds a command back must not be ignored: $(call only,VARIABLE,TARGETS)
+only = $(if $(and $(findstring command,$(origin $(1))),$(call is_on,$(1))),\
+    $(if $(filter $(2),$(MAKECMDGOALS)),,$(error $(1) is only for these targets: $(2))))
+$(call only,CHECK,rollback)
+$(call only,UNTIL,rollout continue)
+$(call only,PLAN,plan rollout continue)
 
 .PHONY: help setup check bake plan rehearse rollout continue rollback finalize status doctor drift \
     verify demo test test-faults test-kvm test-vm-host test-real test-schedules test-raft unit lint bench docs release \
@@ -83,22 +95,22 @@ rehearse: needs-operator ## Rehearse a schema migration on a copy of the databas
 	@$(ONEBATON) rehearse $(args) $(losses)
 
 rollout: needs-operator ## Upgrade the zone to the image (VERSION=… CONFIG=… UNTIL=stage PLAN=plan.json)
-	@$(ONEBATON) rollout $(args) $(losses) $(until) $(if $(PLAN),--plan $(PLAN))
+	@$(ONEBATON) rollout $(args) $(losses) $(until) $(planned) $(yes)
 
 continue: needs-operator ## Approve the pending stage and resume the rollout (AS=name)
-	@$(ONEBATON) continue $(args) $(losses) $(until) $(if $(AS),--as $(AS))
+	@$(ONEBATON) continue $(args) $(losses) $(until) $(planned) $(if $(approver),--as "$(approver)")
 
 rollback: needs-operator ## Roll back the last cut-over (YES=1 skips the prompt, CHECK=1 only checks)
-	@$(ONEBATON) rollback --config $(CONFIG) $(if $(YES),--yes) $(if $(CHECK),--check)
+	@$(ONEBATON) rollback --config $(CONFIG) $(losses) $(yes) $(if $(call is_on,CHECK),--check)
 
 finalize: needs-operator ## Destroy the old generation that a cut-over kept (YES=1 skips the prompt)
-	@$(ONEBATON) finalize --config $(CONFIG) $(if $(YES),--yes)
+	@$(ONEBATON) finalize --config $(CONFIG) $(losses) $(yes)
 
 status: needs-operator ## Show the zone and its nodes
 	@$(ONEBATON) status --config $(CONFIG)
 
 doctor: needs-operator ## Check that the zone is ready for a rollout; status 4 if it is not
-	@$(ONEBATON) doctor $(args)
+	@$(ONEBATON) doctor $(args) $(losses)
 
 drift: needs-operator ## Compare the zone with its configuration; status 3 on drift
 	@$(ONEBATON) drift $(args)
