@@ -5,7 +5,7 @@ from tests.fakes.desired import desired
 from tests.fakes.simulated.commands import Commands, commands
 from tests.fakes.simulated.cutover import NEXT, assert_served_by_the_old
 from tests.fakes.simulated.tool import running_zone
-from tests.simulation.test_plans import rehearse
+from tests.simulation.test_plans import carry_out, rehearse
 
 
 @pytest.fixture(params=["own", "adopted"])
@@ -42,3 +42,13 @@ def test_before_the_rollback_both_generations_stay(zone: Commands):
     zone.edit("version: 7.4.0", "version: 6.10.0")
     zone.run("abort", "--yes")
     assert list_digests(zone) == before
+
+
+def test_a_rollback_by_a_revert_has_no_stages_and_is_cleared_away(zone: Commands):
+    zone.edit("version: 7.4.0", "version: 6.10.0")
+    zone.planned()
+    assert zone.run(*carry_out(zone), "--until", "provisioned") == 2
+    assert zone.run(*carry_out(zone)) == 0, zone.err
+    assert "onebaton abort" in zone.out
+    assert zone.run("abort", "--yes") == 0, zone.err
+    assert NEXT.digest not in list_digests(zone)

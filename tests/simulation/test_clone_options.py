@@ -1,6 +1,7 @@
 """What ``clone`` decides and refuses before it bakes, creates or destroys anything."""
 
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 from tests.fakes.desired import desired
@@ -9,9 +10,11 @@ from tests.fakes.simulated.cutover import NEXT
 from tests.fakes.simulated.tool import running_zone
 
 from onebaton.clone.clone import Clone, noted
+from onebaton.context import Context
 from onebaton.errors import RefusedError
 from onebaton.model.node import ClonePhase
-from onebaton.usecases import clones, cloning
+from onebaton.options import Options
+from onebaton.usecases import clones, cloning, rehearse
 
 PLANNED = "the clone would be built now"
 
@@ -65,6 +68,24 @@ def test_a_refresh_bakes_a_version_whose_image_is_gone(zone: Commands, done):
     plan(zone, "create", "--version", "7.4.0")
     plan(zone, "refresh")
     assert done == ["bake 7.4.0", "destroy", "bake 7.4.0"]
+
+
+def test_a_rehearsal_in_a_clone_is_of_the_configured_version(zone: Commands, monkeypatch):
+    def migrate(clone, **_):
+        raise RefusedError(f"{clone.config.zone.name} to {clone.config.image.version}")
+
+    plan(zone, "create")
+    monkeypatch.setattr(rehearse, "_migrate", migrate)
+    zone.edit("version: 6.10.5", "version: 7.4.0")
+    zone.refused("rehearse", "staging", "--in", "clone", naming="z-staging to 7.4.0")
+
+
+def test_a_clone_gets_the_first_setting_after_its_creation(zone: Commands):
+    plan(zone, "create")
+    (zone.folder / "opennebula").mkdir()
+    options = Options(zone.config, clone="staging")
+    section = Context(options, SimpleNamespace(warn=pytest.fail), None).config.configuration
+    assert section.directory == str(zone.folder / "opennebula")
 
 
 def test_a_clone_is_never_of_an_earlier_series_than_its_data(zone: Commands):

@@ -147,11 +147,13 @@ def rehearse_in_clone(context: Context, name: str | None, *, keep: bool) -> Rehe
 
 
 def _roll_clone(context: Context, name: str) -> RehearsalView:
-    with context.derive(clone=name) as clone:
+    # A clone's own file has the version that the clone was created with.
+    version = context.config.image.version
+    with context.derive(clone=name, version=version) as clone:
         view = replace(_migrate(clone, keep=False), clone=name)
     if view.refusals:
         return view
-    with context.derive(clone=name) as clone:
+    with context.derive(clone=name, version=version) as clone:
         report = roll_out(clone)
     downtimes = [gap.longest_s for gap in report.gaps if (gap.target, gap.kind) == ("VIP", "write")]
     # The last note of a kept report is its location, which goes with the clone.

@@ -5,7 +5,7 @@ from functools import partial
 
 from onebaton.concurrency.parallel import in_background
 from onebaton.context import Confirm, Context
-from onebaton.errors import RefusedError
+from onebaton.errors import RefusedError, UsageError
 from onebaton.hypervisors.record import Records
 from onebaton.model.cutover import CutoverRecord, CutoverState, RollbackMethod
 from onebaton.model.finding import Finding
@@ -62,6 +62,11 @@ def roll_back(
     :param reviewed: the guard of a reviewed plan. A reviewed rollback asks for no confirmation, and
         never discards a write.
     """
+    if (until := context.options.until) is not None:
+        raise UsageError(
+            f"--until {until}: this plan is a rollback, which has no stages",
+            resolution="Leave the option out. `onebaton rollback --check` changes nothing.",
+        )
     if reviewed:
         command = "rollout"
     elif discard:
