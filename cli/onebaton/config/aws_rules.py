@@ -73,6 +73,8 @@ def _hook(config: ClusterConfig, _platform: AwsConfig) -> Iterator[Conflict]:
         yield "zone.more_vips", "is not supported on aws: a zone has one address"
     if config.zone.hook:
         yield "zone.hook", "is not supported on aws: the image has its own"
+    if config.network.nameservers:
+        yield "network.nameservers", "is not supported on aws: use inventory.declared.nameservers"
 
 
 def _clones(config: ClusterConfig, platform: AwsConfig) -> Iterator[Conflict]:

@@ -72,6 +72,8 @@ def _podman_hosts(config: ClusterConfig, platform: PodmanConfig) -> Iterator[Con
     for name in () if platform.hosts else HOST_SETTINGS:
         if getattr(platform, name) != PodmanConfig.model_fields[name].default:
             yield f"platform.{name}", "needs platform.hosts"
+    if not platform.hosts and config.network.nameservers:
+        yield "network.nameservers", "needs platform.hosts: use inventory.declared.nameservers"
     yield from duplicates(entries("platform.hosts", platform.hosts))
     for key, host in entries("platform.hosts", platform.hosts):
         if host in (*config.network.places, *(vip.address for vip in config.zone.vips)):

@@ -288,6 +288,15 @@ def test_a_setting_that_the_repository_has_applied_gets_no_warning_again():
     assert not [*directory.list_unknown_settings(overlay, image, edited)]
 
 
+@pytest.mark.parametrize(
+    ("name", "meant"),
+    [("etc/one/oned.cnf", ONED), ("etc/one/kvmrc", KVMRC), ("etc/one/acme.conf", ""), (HOOK, "")],
+)
+def test_a_misplaced_file_gets_a_warning(tmp_path, name, meant):
+    warning = f"the release has no /{name}, but /{meant}: check the file's path"
+    assert check(tmp_path, name, "A=1") == ([warning] if meant else [])
+
+
 def test_a_misspelt_setting_gets_a_warning(tmp_path):
     assert check(tmp_path, ONED, "\ufeffMAX_CONN = 5\r\nMAC_PREFX = 1") == [
         f"/{ONED} of the release does not mention MAC_PREFX: check its spelling"

@@ -3,7 +3,9 @@
 import os
 import re
 from collections.abc import Iterator, Sequence
+from difflib import get_close_matches
 from pathlib import Path
+from posixpath import basename
 
 from onebaton.config.overlay import OverlayConfig
 from onebaton.config.yaml_file import no_break_hint
@@ -24,6 +26,8 @@ from onebaton.model.secret import PRIVATE_KEY
 from onebaton.node.files import File, Files
 
 MAX_FILES, MAX_KIB = 1000, 256
+#: From this ratio on, a file's name counts as a misspelling of another.
+SIMILARITY = 0.9
 #: Left by editors, package managers and interpreters.
 LEFTOVER = re.compile(r"(^|/)(\.|__pycache__/)|(~|\.(bak|old|orig|dpkg-\w+|rpm\w+))$")
 
@@ -58,6 +62,9 @@ def list_unknown_settings(overlay: Overlay, image: Files, edited: Edited | None)
     """
     applied = Applied.of(edited).overlay if edited else {}
     present, originals = (edited.present, edited.originals) if edited else ({}, {})
+    for name in sorted(overlay.keys() - image.keys() - applied.keys() - present.keys()):
+        if like := _find_similar(name, image):
+            yield f"the release has no /{name}, but /{like}: check the file's path"
     for name in sorted(overlay.keys() & image.keys()):
         syntax = syntax_of(name, is_shipped=True)
         words, former_words = _list_words(image[name]), _list_words(originals.get(name))
@@ -68,6 +75,14 @@ def list_unknown_settings(overlay: Overlay, image: Files, edited: Edited | None)
             is_migrated = own <= former_words and key in in_effect
             if not (own <= words or is_migrated):
                 yield f"/{name} of the release does not mention {key}: check its spelling"
+
+
+def _find_similar(name: str, image: Files) -> str | None:
+    """A shipped settings file that has nearly this name, or this name in another directory."""
+    files = (one for one in sorted(image, key=len, reverse=True) if one.endswith((".conf", "rc")))
+    shipped = {basename(one): one for one in files}
+    like = get_close_matches(basename(name), shipped, n=1, cutoff=SIMILARITY)
+    return shipped[like[0]] if like else None
 
 
 def _list_words(file: File | None) -> set[str]:
