@@ -58,6 +58,7 @@ class FakeCloud:
     pools_read: list[Pool] = field(default_factory=list)
     lacking: list[Finding] = field(default_factory=list)
     origins: Callable[[str], Origins] = lambda _name: Origins()
+    templates: int = 1
     hooks: dict[str, str] = field(default_factory=dict)
 
     def check_old_servers(self, generations: Generations, _clock: object) -> Findings:
@@ -85,6 +86,9 @@ class FakeCloud:
 
     def read_origins(self, host: SshTarget, removal) -> Origins:  # noqa: ARG002 - part of the interface
         return self.origins(host.name)
+
+    def count_templates(self, _leader: Member, _name: str) -> int:
+        return self.templates
 
     def list_hooks(self, _leader: SshTarget) -> dict[str, str]:
         return self.hooks

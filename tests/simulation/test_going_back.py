@@ -6,15 +6,15 @@ from dataclasses import replace
 
 import pytest
 from tests.fakes.cloud import FakeCloud
-from tests.fakes.danger import DiedError
 from tests.fakes.desired import desired, image
-from tests.fakes.hypervisors import FakeHypervisors
-from tests.fakes.simulated.cluster import nobody_looks
-from tests.fakes.simulated.commands import Commands, commands, die, simulate
+from tests.fakes.hypervisors import FakeHypervisors, software, survey_of
+from tests.fakes.simulated.cluster import let_die
+from tests.fakes.simulated.commands import Commands, commands, simulate
+from tests.fakes.simulated.hosts import SimulatedHosts
 from tests.fakes.simulated.reversal import UNSUPPORTED
-from tests.fakes.simulated.tool import NEW, OLD, assert_rolled, running_zone
+from tests.fakes.simulated.tool import NEW, OLD, Tool, assert_rolled, running_zone
 
-from onebaton.cloud.baseline import Baseline
+from onebaton.cloud.baseline import Baseline, baselines
 from onebaton.cloud.checks import make_failure
 from onebaton.cloud.guard import Findings
 from onebaton.cloud.removed import Origins, Unit
@@ -24,6 +24,7 @@ from onebaton.model.image import Schema
 from onebaton.model.zone import Hypervisor
 
 each_strategy = pytest.mark.parametrize("strategy", ["surge", "one-by-one", "swap"])
+NO_VM = Findings((make_failure("canary:small", "z-b1", "it does not boot"),))
 REVERT = ("version: 6.10.5", "version: 6.10.0")
 
 
@@ -87,7 +88,10 @@ def test_an_older_patch_release_is_rolled_to_with_one_failover(zone, cloud, stra
     require_back(zone, strategy)
 
 
-def test_newer_drivers_are_replaced_although_no_sync_is_configured(zone, hosts):
+def test_newer_drivers_are_replaced_before_the_cloud_is_verified_even_without_sync(
+    zone, cloud, hosts
+):
+    cloud.meanwhile = lambda _world: setattr(cloud, "after", Findings() if hosts.waves else NO_VM)
     hosts.old = [Hypervisor(1, "synced", "6.10.5"), Hypervisor(2, "behind", "6.8.0")]
     assert zone.run("rollout") == 0, zone.err
     assert hosts.waves == [(1,)]
@@ -133,27 +137,63 @@ def follow_remedies(zone: Commands) -> None:
     assert zone.run("rollout") == 0, f"{remedy}\n{zone.err}"
 
 
-@each_strategy
-@pytest.mark.parametrize("number", range(1, 60, 4))
-def test_a_revert_during_the_rollout_of_the_newer_patch_leads_back(before, strategy, number):
-    changes = []
-
-    def point(what: str) -> None:
-        if what not in changes:
-            changes.append(what)
-            if len(changes) == number:
-                die()
-
-    before.cluster.at_point = point
-    try:
-        before.run("rollout")
-    except DiedError:
-        before.capture.readouterr()
-    before.cluster.at_point = nobody_looks
+@pytest.mark.parametrize(
+    ("strategy", "moment"),
+    [
+        ("surge", "after create z-b1"),
+        ("surge", "after add_server z-b2"),
+        ("surge", "after stop z-a3"),
+        ("surge", "after cut_off_leader z-a1"),
+        ("surge", "before delete_server 0"),
+        ("surge", "after destroy z-a1"),
+        ("one-by-one", "after destroy z-a2"),
+        ("one-by-one", "before destroy z-a1"),
+        ("swap", "after destroy z-a2"),
+        ("swap", "after cut_off_leader z-a1"),
+        ("swap", "before load z-a1"),
+    ],
+)
+def test_a_revert_during_the_rollout_of_the_newer_patch_leads_back(before, strategy, moment):
+    before.killed("rollout", at=moment)
     before.cluster.clock.sleep(30.0)
     before.edit(*REVERT)
     follow_remedies(before)
     require_back(before, strategy)
+
+
+@each_strategy
+def test_a_patch_that_fails_its_checks_is_reverted_with_new_machines(before, cloud, strategy):
+    def verify_by_release(world) -> None:
+        cloud.after = Findings() if world.leader.version == OLD.version else NO_VM
+
+    machines = {node.instance for node in before.cluster.platform.nodes()}
+    cloud.meanwhile = verify_by_release
+    assert before.run("rollout") == 1
+    before.edit(*REVERT)
+    if strategy != "swap":
+        before.killed("rollout", at="after destroy z-a1")
+    assert before.run("rollout") == 0, before.err
+    assert machines.isdisjoint(node.instance for node in before.cluster.platform.nodes())
+    assert baselines(before.store).load().is_verified
+    require_back(before, strategy)
+
+
+@pytest.mark.parametrize("death", [None, "after install"])
+def test_the_hypervisors_get_the_older_drivers_and_keep_their_packages(death):
+    hosts = SimulatedHosts(running_zone(desired(3)), 3)
+    newer = Tool(hosts.cluster, desired(3), hosts=hosts, host_settings={})
+    older = replace(newer, desired=desired(3, of=OLD))
+    if death:
+        assert let_die(hosts.cluster, newer.roll, death)
+        newer.abort()
+    else:
+        newer.roll()
+    packages = hosts.of_all("packages")
+    assert NEW.version in packages
+    older.roll()
+    assert hosts.of_all("packages") == packages
+    assert {*hosts.of_all("drivers")} == {OLD.version}
+    assert {*hosts.of_all("state")} == {"on"}
 
 
 # What the commit removes
@@ -238,3 +278,23 @@ def test_a_firewall_that_is_removed_is_not_compared(before, cloud):
     before.edit(firewall, "")
     cloud.before = Findings((replace(make_failure("exposed:25", "z-a1", ""), id="firewall:input"),))
     assert before.run("rollout") == 0, before.err
+
+
+# What a plan foresees
+
+
+def test_a_canary_without_its_template_refuses_the_plan(before, cloud):
+    before.edit("ssh:", "verify: {template: small}\nssh:")
+    cloud.templates = 0
+    before.refused("plan", naming="verify.template")
+    assert before.run("plan", "--accept-loss", "canary:small") == 3, before.err
+
+
+def test_drivers_that_a_sync_would_break_refuse_the_plan(before, cloud):
+    before.add_image(image("7.0.0"))
+    before.edit("version: 6.10.5", "version: 7.0.0")
+    cloud.found = survey_of(kvm1=software(node="6.10.0"), kvm2=software(node="7.0.0"))
+    assert before.run("plan") == 3, before.err
+    before.edit("  probe:", "  hypervisors: {sync: true}\n  probe:")
+    before.refused("plan", naming="drivers:kvm1")
+    assert "kvm2" not in before.err

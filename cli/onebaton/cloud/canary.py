@@ -30,6 +30,11 @@ _ALL, _OWN = (-2, -1, -1), (-3, -1, -1)
 ChooseDatastore = Callable[[ElementTree.Element, ElementTree.Element, int], int]
 
 
+def find_templates(api: OneZone, endpoint: str, name: str) -> list[int]:
+    pool = api.read_xml(endpoint, "templatepool.info", *_ALL)
+    return [int(item.findtext("ID", "")) for item in pool if item.findtext("NAME") == name]
+
+
 @dataclass(frozen=True, slots=True)
 class Canary:
     """Acts like a cloud user; ``timeout_s`` applies to each state."""
@@ -119,11 +124,10 @@ class Canary:
             raise
 
     def _find_template(self) -> int:
-        pool = self._read("templatepool.info", *_ALL)
-        found = [item.findtext("ID", "") for item in pool if item.findtext("NAME") == self.template]
+        found = find_templates(self.api, self.endpoint, self.template)
         if len(found) != 1:
             raise StepFailedError(f"{len(found)} VM templates have the name {self.template}")
-        return int(found[0])
+        return found[0]
 
     def remove_older(self, oldest: float) -> None:
         """Remove the canaries of killed runs that were created before this time."""

@@ -8,7 +8,7 @@ from itertools import compress, filterfalse
 from xml.etree.ElementTree import Element
 
 from onebaton.cloud.baseline import Baseline
-from onebaton.cloud.canary import Canary
+from onebaton.cloud.canary import Canary, find_templates
 from onebaton.cloud.checks import (
     Result,
     Results,
@@ -82,6 +82,9 @@ class SshCloud(Cloud):
 
     def read_origins(self, host: SshTarget, removal: Removal) -> Origins:
         return self.probe.read_origins(host, removal)
+
+    def count_templates(self, leader: Member, name: str) -> int:
+        return len(find_templates(self.api, leader.server.endpoint, name))
 
     def list_hooks(self, leader: SshTarget) -> Mapping[str, str]:
         hooks = self.probe.read_targets(leader).hooks.items()

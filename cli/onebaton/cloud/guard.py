@@ -23,6 +23,7 @@ from onebaton.model.losses import offer_losses
 from onebaton.model.node import SshTarget
 from onebaton.model.survey import CloudSurvey, Logins, Pool
 from onebaton.model.world import Member, World
+from onebaton.model.zone import version_key
 from onebaton.ports import Clock
 from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.observed import served_cutover, stage_of
@@ -92,6 +93,9 @@ class Cloud(Protocol):
 
     def list_hooks(self, leader: SshTarget) -> Mapping[str, str]:
         """The path of the program of each hook that runs on the leader, by its name."""
+
+    def count_templates(self, leader: Member, name: str) -> int:
+        """How many VM templates have this name."""
 
     def compare_files(self, ctx: StepContext, leader: SshTarget, node: SshTarget) -> list[Finding]:
         """Find the files and programs that the cloud needs, and that a rehearsal's node lacks."""
@@ -227,6 +231,11 @@ class CloudGuard:
         """Whether the cloud has not been verified since the leader changed."""
         baseline = self.note.load()
         return baseline is not None and baseline.is_due(world)
+
+    def has_gone_back(self, world: World) -> bool:
+        """Whether the leader runs an older release than the one that it was compared with."""
+        baseline, release = self.note.load(), leader_of(world).version
+        return bool(baseline and release and version_key(release) < version_key(baseline.release))
 
     def verify(
         self,

@@ -192,7 +192,7 @@ class Maintenance:
             self.records.update(work.host.id, processes=processes, listed_at=now)
 
     def _install(self, warned: dict[str, list[str]], work: Work) -> None:
-        release = self.goal.release or ""
+        release = self.goal.release_for(work.machine)
         if self.goal.settings.command:
             self.operator.run_command(work, release)
             return

@@ -147,7 +147,8 @@ class FleetUpgrade:
         if work.host.id in self._reused:
             return self._reused[work.host.id]
         is_simulated = work.packages and not self.goal.settings.command
-        return self.machines.inspect(work.machine, self.goal.release if is_simulated else None)
+        release = self.goal.release_for(work.machine) if is_simulated else ""
+        return self.machines.inspect(work.machine, release or None)
 
     def _check_drains(self, world: World, waves: Sequence[Wave]) -> Iterator[Finding]:
         if any(work.drain for wave in waves for work in wave.works):

@@ -55,6 +55,11 @@ class Goal:
     def may_change(self, host: Host) -> bool:
         return self.only is None or host.id in self.only
 
+    def release_for(self, machine: Machine) -> str:
+        """Packages are never downgraded: an interrupted upgrade to a newer release is finished."""
+        installed = (release for _, release in machine.software.packages)
+        return max((self.release, *installed), key=version_key) if self.release else ""
+
     def is_outdated(self, machine: Machine) -> bool:
         installed = machine.software.release
         return self.release is not None and version_key(installed) < version_key(self.release)

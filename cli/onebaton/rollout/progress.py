@@ -14,7 +14,7 @@ from onebaton.model.image import short_name
 from onebaton.model.node import Node, NodeState, SshTarget, machine_of, name_build, node_at
 from onebaton.model.world import World
 from onebaton.rollout.desired import DesiredState, Replacement, Strategy
-from onebaton.rollout.observed import served_cutover
+from onebaton.rollout.observed import answers, served_cutover
 
 
 @dataclass(frozen=True, slots=True)
@@ -200,6 +200,8 @@ def conflicting_rollout(
 ) -> Iterator[Finding]:
     """Refuse during an unfinished rollout to another image, or a change from or to ``swap``."""
     nodes = half_done(goal, world)
+    if goal is not None and goal.strategy == "swap" and not all(map(answers, world.members)):
+        nodes = nodes_of(goal.build, world)  # the last machine is there, but not in service yet
     if goal is None or not nodes:
         return
     if goal.build == desired.build:

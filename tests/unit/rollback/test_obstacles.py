@@ -97,3 +97,15 @@ def test_an_attribute_that_the_old_release_ignored_before_the_cut_may_stay():
     network = row("network_pool", QINQ)
     assert not [*TO_6_10.find(network, Rows(), network)]
     assert [*TO_6_10.find(network, Rows(), row("network_pool", ""))]
+
+
+@pytest.mark.parametrize(
+    ("running", "older", "kinds"),
+    [
+        ("6.10.5", "6.10.0", {"ceph-increments", "vlan-filter"}),
+        ("6.10.1", "6.10.0", {"ceph-increments"}),
+        ("6.10.5", "6.10.2", set()),
+    ],
+)
+def test_going_back_loses_only_the_features_between_the_two_patches(running, older, kinds):
+    assert {one.id for one in Chain(older, running, older, running).features} == kinds

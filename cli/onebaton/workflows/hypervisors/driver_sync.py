@@ -1,11 +1,13 @@
-"""The hypervisors after a change of release, if ``hypervisors.upgrade`` is not set."""
+"""The hypervisors after a change of release. ``run.py`` upgrades their packages."""
 
-from onebaton.errors import OnebatonError
+from onebaton.errors import InterruptedRunError, OnebatonError
 from onebaton.health.hypervisor_checks import describe_incompatible, list_remaining_work
 from onebaton.hypervisors.sync import report_outdated, update_drivers
+from onebaton.model.world import World
 from onebaton.rollout.runner import Outcome
 from onebaton.rollout.steps.step import leader_of
 from onebaton.workflows.change.change import Change, make_step_context
+from onebaton.workflows.hypervisors.run import HostRun
 from onebaton.workflows.observation import observe
 
 
@@ -36,6 +38,27 @@ def follow_up_drivers(change: Change, *, every: bool = False) -> tuple[Outcome, 
     if not settings.sync and outcome == "done":
         notes += report_outdated(ctx, hypervisors)
     return outcome, (*remaining, *notes)
+
+
+def take_drivers_back(change: Change, hosts: HostRun, world: World) -> None:
+    """Give the hypervisors an older leader's drivers. The newer ones may be why it went back."""
+    context, config = change.context, change.context.config
+    if config.upgrades_hosts:
+        hosts.prepare(None, None)
+    else:
+        ctx = make_step_context(context)
+        settings = config.scale_timeouts(config.rollout.hypervisors, "timeout_s")
+        if update_drivers(ctx, context.hypervisors, settings, change.recorder)[0] == "interrupted":
+            raise InterruptedRunError(
+                "stopped while the hypervisors got the older drivers",
+                resolution=f"To resume: {change.resume_command}",
+            )
+    # oned may have copied its drivers to some hosts by itself.
+    if failed := context.reversal.remove_new_rules(leader_of(world).host):
+        context.reporter.warn(
+            f"a newer release's firewall rules were not removed on {', '.join(failed)}: the first "
+            "termination of a VM there may fail"
+        )
 
 
 def _list_remaining_work(change: Change) -> tuple[str, ...]:

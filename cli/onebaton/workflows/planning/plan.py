@@ -40,6 +40,7 @@ from onebaton.workflows.forecast import read_durations
 from onebaton.workflows.hypervisors.run import list_host_warnings, observe_hosts
 from onebaton.workflows.observation import observe
 from onebaton.workflows.planning.check_inputs import collect_inputs
+from onebaton.workflows.planning.foreseen import refuse_foreseen
 from onebaton.workflows.planning.going_back import judge_going_back
 from onebaton.workflows.planning.removals import find_departures
 from onebaton.workflows.planning.workloads import advise_trials, judge_trials
@@ -206,6 +207,7 @@ def plan_steps(context: Context, target: Target, world: World) -> Decision:
     if decision.staged.must_continue or target.compare(world).is_committed:
         return decision
     situation = Situation(desired, world)
+    refuse_foreseen(context, situation)
     going_back = judge_going_back(context, situation, "onebaton plan")
     return replace(
         decision,

@@ -6,16 +6,16 @@ from collections.abc import Collection, Iterable, Sequence
 from onebaton.adoption.firewall.translate import is_firewall_tool
 from onebaton.cloud.removed import Departure, Origins, Removal, list_departures
 from onebaton.config.firewall import FIREWALL_ITEM
-from onebaton.config.inventory import is_accepted
 from onebaton.context import Context
 from onebaton.definition.records import find_record
 from onebaton.image import baked
-from onebaton.model.finding import Finding, refuse_if_any
+from onebaton.model.finding import Finding
 from onebaton.model.image import Image
 from onebaton.model.node import Node
 from onebaton.model.zone import GRPC_PORT
 from onebaton.node.files import read_files
 from onebaton.rollout.situation import Situation
+from onebaton.workflows.planning.foreseen import refuse_required
 
 _BAKED, _PACKAGES = "inventory.baked: ", "image.packages: "
 _FILE = re.compile(rf"{_BAKED}(/.*) \(\d+, (\w+)\)")
@@ -34,13 +34,7 @@ def find_departures(context: Context, situation: Situation) -> tuple[Departure, 
     found = list_departures(removal, origins, kept=(config.zone.port, GRPC_PORT))
     declared = {f"port:{port}" for port in config.fates.declared.ports}
     refusals = [_still_declared(one) for one in found if one.is_certain and one.item in declared]
-    refusals += _find_orphaned_hooks(context, situation, removal)
-    refusals = [
-        one
-        for one in refusals
-        if not is_accepted(one.loss, (*context.accepted.items, *config.fates.dropped))
-    ]
-    refuse_if_any(config.zone.name, refusals, retry_command="onebaton plan")
+    refuse_required(context, (*refusals, *_find_orphaned_hooks(context, situation, removal)))
     if _loses_firewall(context, leader.node, removal):
         found.append(Departure(FIREWALL_ITEM, "its entries in the inventory", is_certain=True))
     return tuple(one for one in found if one.item not in declared)

@@ -12,6 +12,7 @@ from onebaton.rollout.situation import Situation
 from onebaton.rollout.stages import StagedPlan
 from onebaton.rollout.staging.state import LeaderChangeStep, StageStep
 from onebaton.workflows.change.change import Change, make_step_context
+from onebaton.workflows.hypervisors.driver_sync import take_drivers_back
 from onebaton.workflows.hypervisors.run import HostRun
 from onebaton.workflows.planning.going_back import judge_going_back
 from onebaton.workflows.planning.workloads import LastTrials
@@ -43,6 +44,11 @@ class CheckCloud(StageStep):
         # A cut-over destroys nothing, and is verified at its very end.
         if not cloud.is_due(staged.world) or "cut" in staged.stages:
             return NextAction.GO
+        # This rollout replaces one that has failed its checks, and has to pass them in its place.
+        if Situation(self.staging.desired, staged.world).old_leads:
+            return NextAction.GO
+        if cloud.has_gone_back(staged.world):
+            take_drivers_back(change, self.hosts, staged.world)
         cloud.verify(staged.world, change.recorder, ctx=replace(cloud.ctx, watch=self._watch))
         return NextAction.OBSERVE_AGAIN
 

@@ -131,12 +131,24 @@ class Revisions:
         if self.is_committed or self._can_update:
             return self._begun[0].spec.revision
         serving = {m.node.spec.revision for m in self.world.members if m.node is not None}
-        fitting = (number for number in self._list_fitting() if number >= 0)
+        fitting = (n for n in self._list_fitting() if n >= 0 and not self._is_retired(n))
         own = (
             node.spec for node in self.world.nodes if node.spec.image_digest == self.image.digest
         )
         unused = 1 + max([-1, *(spec.revision for spec in own)])
+        record = self.context.notes.rollout.load()
+        if record is not None and record.digest == self.image.digest:
+            unused = max(unused, record.revision)
         return max(fitting, key=lambda number: (number in serving, number), default=unused)
+
+    def _is_retired(self, revision: int) -> bool:
+        """Whether an unfinished rollout has taken these nodes out of the zone.
+
+        A revert creates them again: a former leader's log may have records that the zone lacks.
+        """
+        record, nodes = self.context.notes.rollout.load(), self._groups[revision]
+        is_serving = any(member.node in nodes for member in self.world.members)
+        return record is not None and nodes != self._begun and not is_serving
 
     @property
     def for_rehearsal(self) -> int:
