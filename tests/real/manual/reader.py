@@ -4,6 +4,7 @@ import contextlib
 import os
 import pty
 import re
+import shlex
 import shutil
 import subprocess
 import sys
@@ -95,16 +96,18 @@ class Reader:
     def describe_zone(self) -> None:
         """Run ``init``, and do what its file asks for."""
         estate, config = self.estate, self.administrator.config
+        url = str(self.administrator.packages.repository(FIRST)["url"])
         for name in ("secrets", "second"):
             shutil.rmtree(estate.folder / name, ignore_errors=True)
         self.sh(
             "rm -f cluster.yaml .gitignore; git init; git config commit.gpgsign false\n"
             "git config user.name Op; git config user.email op@example.org\n"
-            f"onebaton init --name {estate.name} --version {FIRST}"
+            f"onebaton init --name {estate.name} --version {FIRST} --repository {shlex.quote(url)}"
         )
         (estate.folder / ".git/info").mkdir(exist_ok=True)
         (estate.folder / ".git/info/exclude").write_text(UNTRACKED)
-        self.sh("\n".join(re.findall(r"^#   (.*)", config.read_text(), re.MULTILINE)))
+        # The lab has the key of a remote repository already.
+        self.sh("\n".join(re.findall(r"^#   (?!.*://)(.*)", config.read_text(), re.MULTILINE)))
         config.write_text(config.read_text().replace("192.0.2.", f"{estate.net}."))
         self.administrator.choose_release(FIRST)
         with self.administrator.edit() as settings:
