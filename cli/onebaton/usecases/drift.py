@@ -16,7 +16,7 @@ from onebaton.util.lists import grouped, name_some
 from onebaton.workflows.observation import observe, survey_cloud
 from onebaton.workflows.planning.check_inputs import find_undecided
 from onebaton.workflows.target.outdated import find_unbaked
-from onebaton.workflows.target.overlay import add_edits, read_servers
+from onebaton.workflows.target.overlay import add_edits, has_overlay, read_servers
 from onebaton.workflows.target.own_secrets import make_scanner
 from onebaton.workflows.target.renewal import plan_renewal
 from onebaton.workflows.target.target import Target
@@ -45,7 +45,7 @@ def find_drift(context: Context) -> drift.DriftView:
         context.open_api(STRANGER_S, connect_timeout_s=STRANGER_S / 2),
     )
     undecided = find_undecided(context, desired, world)
-    servers = read_servers(context, world) if config.configuration is not None else []
+    servers = read_servers(context, world) if has_overlay(context) else []
     scanner = make_scanner(context, world)
     outdated = () if why_unbaked else _list_outdated(context, target, world, scanner)
     inputs = replace(

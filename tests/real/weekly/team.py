@@ -15,9 +15,9 @@ from tests.real.cloud import Cloud
 from tests.real.estate import FRONT_ENDS, HAND_BUILT, Estate
 from tests.real.figures import Figures
 from tests.real.hand_built import SHARED, start_machines
-from tests.real.images import SCRIPTS
+from tests.real.images import SCRIPTS, installation
 from tests.real.lab import Place, built_estate
-from tests.real.packages import LATEST, Packages
+from tests.real.packages import HYPERVISOR_PACKAGES, LATEST, Packages
 from tests.real.zone import Zone
 from tests.tools.pipelines.runner import git
 
@@ -85,6 +85,8 @@ def start_hosts(estate: Estate, packages: Packages) -> None:
     for address in estate.addresses(HAND_BUILT):
         estate.sh(address, "systemctl disable --now --quiet mariadb nginx")
         estate.run_script(address, "install_podman.sh")
+    upgrade = installation(HYPERVISOR_PACKAGES, packages, LATEST)
+    estate.run_script(estate.hypervisor, "install_packages.sh", **upgrade)
     estate.sh(estate.addresses(HAND_BUILT)[0], f"install -d -o oneadmin -g oneadmin {SHARED}/1")
 
 

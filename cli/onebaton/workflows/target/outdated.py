@@ -15,6 +15,7 @@ from onebaton.util.lists import list_changes, name_some
 from onebaton.workflows.target.overlay import (
     check_against_image,
     find_conflicts,
+    has_overlay,
     list_misspelt,
     read_image_files,
     read_servers,
@@ -67,7 +68,7 @@ def compare_repository(context: Context, target: Target, world: World, plan: Pla
             follow_ups.append(f"{unbaked.what}: {unbaked.evidence}. {unbaked.remedy}")
         else:
             refusals.append(unbaked)
-    if plan.steps and context.config.configuration is not None:
+    if plan.steps and has_overlay(context):
         fresh, servers = read_image_files(context, image), read_servers(context, world)
         refusals += dict.fromkeys(find_conflicts(context, fresh, servers))
         warnings = list_misspelt(context, fresh, servers)
