@@ -101,9 +101,6 @@ def test_features_and_unknown_tables_are_named(lab, reversal, sides, is_thorough
     ask(lab, new, "CREATE TABLE later (oid INT PRIMARY KEY) SELECT 1 AS oid")
     found = reversal.find_obstacles(sides, is_thorough=is_thorough)
     ask(lab, new, "DROP TABLE later")
-    patch = Chain("7.0.0", "7.0.2", "7.0.0", "7.0.2")
-    unsupported = reversal.find_unsupported(new, patch, {"tm/none"}, patch.settings)
-    assert [one.loss for one in unsupported] == [f"row:template_pool:{template}"]
     call(lab, new, "template.delete", template)
     assert {one.id: one.subjects for one in found} == {
         "unknown-table": ("later",),

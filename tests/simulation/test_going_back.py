@@ -184,8 +184,8 @@ def test_the_hypervisors_get_the_older_drivers_and_keep_their_packages(death):
     newer = Tool(hosts.cluster, desired(3), hosts=hosts, host_settings={})
     older = replace(newer, desired=desired(3, of=OLD))
     if death:
-        assert let_die(hosts.cluster, newer.roll, death)
-        newer.abort()
+        replace(newer, hosts=None).roll()
+        assert let_die(hosts.cluster, newer.upgrade_hosts, death)
     else:
         newer.roll()
     packages = hosts.of_all("packages")

@@ -21,7 +21,6 @@ from onebaton.rollout.gates import (
     large_enough,
     machines_inspected,
     no_strays,
-    not_older,
     not_revoked,
     one_leader,
     one_vip,
@@ -113,7 +112,7 @@ def plan_swap_back(former: DesiredState, world: World) -> Plan:
     situation = Situation(former, world)
     retry_command = "onebaton abort"
     refuse_if_any(former.zone, [*not_cut_over(situation)], retry_command=retry_command)
-    require_gates(situation, but=(not_older, not_revoked), retry_command=retry_command)
+    require_gates(situation, but=(not_revoked,), retry_command=retry_command)
     return plan_steps(situation, next_in_roll)
 
 

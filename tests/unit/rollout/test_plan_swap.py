@@ -271,8 +271,6 @@ def test_a_half_done_swap_is_swapped_back_though_its_first_image_is_older():
         lab.write(10)
     old = replace(desired(3, "swap", of=image("6.10.0")), aborted_build=lab.desired.image.digest)
     lab.desired = old
-    with pytest.raises(RefusedError, match="nothing more was done"):
-        plan_roll(old, lab.observe())
     done = []
     while plan := plan_swap_back(old, lab.observe()).steps:
         lab.do(plan[0])

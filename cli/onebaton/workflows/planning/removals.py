@@ -67,7 +67,7 @@ def _compare(context: Context, node: Node, image: Image) -> Removal:
         absent = frozenset(catalogue.packages(former).keys() - packages.keys() if packages else ())
         added = {*catalogue.inputs(image)} - {*catalogue.inputs(former)}
         disabled = _select(added, f"{_BAKED}disabled:")
-    files = dict(match.groups() for match in map(_FILE.fullmatch, lines) if match)
+    files = {match[1]: match[2] for match in map(_FILE.fullmatch, lines) if match}
     texts = _read_baked(context, files)
     wanted = definitions.wanted.overlay
     known = (_BAKED, _PACKAGES, context.config.base_setting[0])
