@@ -12,6 +12,7 @@ from tests.fakes.simulated.cluster import let_die
 from tests.fakes.simulated.commands import Commands, commands, simulate
 from tests.fakes.simulated.hosts import SimulatedHosts
 from tests.fakes.simulated.reversal import UNSUPPORTED
+from tests.fakes.simulated.single import Single
 from tests.fakes.simulated.tool import NEW, OLD, Tool, assert_rolled, running_zone
 
 from onebaton.cloud.baseline import Baseline, baselines
@@ -194,6 +195,33 @@ def test_the_hypervisors_get_the_older_drivers_and_keep_their_packages(death):
     assert hosts.of_all("packages") == packages
     assert {*hosts.of_all("drivers")} == {OLD.version}
     assert {*hosts.of_all("state")} == {"on"}
+
+
+def test_a_reviewed_plan_goes_back_with_the_hypervisors(tmp_path, monkeypatch, capsys):
+    hosts = SimulatedHosts(running_zone(desired(3)), 3)
+    zone = commands(tmp_path, hosts.cluster, monkeypatch, capsys)
+    monkeypatch.undo()
+    simulate(monkeypatch, zone.cluster, {"store": zone.store, **hosts.ports})
+    zone.edit("rollout:", "hypervisors: {upgrade: true}\nrollout:")
+    assert zone.run("rollout") == 0, zone.err
+    zone.edit(*REVERT)
+    zone.planned()
+    assert zone.run("rollout", "--plan", str(zone.plan)) == 0, zone.err
+    assert {*hosts.of_all("packages")} == {NEW.version}
+    assert {*hosts.of_all("drivers"), *hosts.of_all("agent")} == {OLD.version}
+    assert zone.run("hypervisors status") == 0, zone.out
+    require_back(zone)
+
+
+def test_a_single_front_end_goes_back_by_a_cut_over():
+    case = Single(is_solo=False, size=1, changes_schema=False)
+    tool = Tool(case.build(), case.goal)
+    tool.roll()
+    tool.finalize()
+    rehearsal = replace(case.goal.cut.rehearsal, image_digest=OLD.digest)
+    older = replace(case.goal, image=OLD, cut=replace(case.goal.cut, rehearsal=rehearsal))
+    Tool(tool.cluster, older).roll()
+    assert tool.observe().leader.version == OLD.version != case.goal.image.version
 
 
 # What the commit removes

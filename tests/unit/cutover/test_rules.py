@@ -415,7 +415,7 @@ def test_going_back_by_a_rollout_is_refused():
     with pytest.raises(RefusedError) as refusal:
         plan_of(lab)
     found = [d.split(":")[0] for d in refusal.value.details]
-    assert "the target image is older than the zone" in found
+    assert "the target image has an older database schema than the zone" in found
     assert "the old generation of the last cut-over is still kept" in found
 
 

@@ -105,10 +105,7 @@ def test_a_database_that_is_newer_than_the_image_of_the_same_version():
 def test_an_image_that_is_older_than_the_zone_is_named_once():
     lab = zone(desired(3, of=image("6.4.0", schema=Schema("6.4.0", "6.4.0"))))
     found = [reason.split(":")[0] for reason in reasons(lab)]
-    assert found == [
-        "the target image is older than the zone",
-        "the change of the schema to 6.4.0 was never rehearsed",
-    ]
+    assert found == ["the target image has an older database schema than the zone"]
 
 
 def test_a_federated_zone():
