@@ -31,6 +31,7 @@ def staging(tmp_path: Path) -> Iterator[Lab]:
     lab = Lab(tmp_path / "cloud/staging", "staging", "10.201.121", size=1)
     yield lab
     remove_machines(lab)
+    (lab.folder / "cluster.lock").unlink(missing_ok=True)
     lab.onebaton("images", "prune", "--keep", "0", "--yes")
 
 
@@ -82,10 +83,10 @@ def test_production_runs_the_digest_that_staging_has_run(registry, staging, prod
         line = f"  registry: {{url: '{registry.host}/cloud/opennebula', {login}}}\n"
         lab.variant("new", ("platform:", f"{line}platform:")).rename(lab.folder / "cluster.yaml")
 
-    def stage_and_promote(version: str, command: str) -> str:
+    def stage_and_promote(version: str) -> str:
         configure(staging, version)
         staging.onebaton("bake")
-        staging.onebaton(command)
+        staging.onebaton("bootstrap")
         git("add", ".")
         git("commit", "--message", f"Stage {version}")
         configure(production, version)
@@ -96,6 +97,7 @@ def test_production_runs_the_digest_that_staging_has_run(registry, staging, prod
         digest = run(["podman", "inspect", "--format={{.Image}}", node]).out.strip()
         lock = tomllib.loads((production.folder / "cluster.lock").read_text())
         assert lock["images"][version]["digest"] == f"sha256:{digest}"
+        remove_machines(staging)
         return digest
 
     def list_digests() -> list[str]:
@@ -122,14 +124,14 @@ def test_production_runs_the_digest_that_staging_has_run(registry, staging, prod
         assert production.problems(traffic, generation=generation, version=version) == []
 
     git("init", "--quiet")
-    old = stage_and_promote(OLD, "bootstrap")
+    old = stage_and_promote(OLD)
     assert not (production.folder / "state").exists()
     with Arguments() as arguments, new_runner(production) as onebaton:
         onebaton("bootstrap")
     assert arguments.holding(registry.password) == []
     assert list_digests() == [old] * 3
 
-    new = stage_and_promote(NEW, "rollout")
+    new = stage_and_promote(NEW)
     roll("b", NEW)
     assert list_digests() == [new] * 3
 
