@@ -23,6 +23,7 @@ from onebaton.rollout.steps.proof import (
     write_once,
 )
 from onebaton.rollout.steps.step import (
+    Preparing,
     Step,
     StepContext,
     host_of,
@@ -38,6 +39,9 @@ DRAIN_S = 0.2
 #: How many records the chosen server may lack when the drain begins. That many records reach it
 #: during the drain.
 IN_SYNC_RECORDS = 8
+#: If the chosen server still lags after this time, the probe slows down. On busy machines, its
+#: writes at the full rate can keep a follower behind for minutes.
+PROBED_S = 1.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,35 +141,42 @@ class HandOver(Step):
         return True
 
     def apply(self, ctx: StepContext, world: World) -> None:
-        """Wait until the chosen server has nearly all of the log, then kill the old leader.
-
-        Servers do not vote for a candidate whose log is behind theirs, and the next attempt would
-        take a whole election timeout.
-        """
-        endpoint = member_named(world, self.to_server).server.endpoint
-
-        def poll() -> bool | Pending:
-            ahead = require_leads(ctx, self.from_server)
-            lag = ahead.log_index - ctx.api.raft_status(endpoint).log_index
-            return True if lag <= IN_SYNC_RECORDS else Pending(f"{lag} records behind")
-
+        """Wait until the chosen server has nearly all of the log, then kill the old leader."""
         files = self._files(ctx, world)
         with preparing(ctx, member_named(world, self.to_server).host):
             files.copy_logs()
             files.copy_ahead()
         with ctx.guard.quiesce(world, self.find_next_release(world)) as look:
             files.catch_up(lambda: look() | ctx.guard.hold_results())
-            ctx.wait_for(
-                f"{self.to_server} to catch up with {self.from_server.name}",
-                poll,
-                timeout_s=ctx.timeouts.catch_up_s,
-                interval_s=0.1,
-            )
+            self._wait_in_sync(ctx, world)
             # The copies may have taken long enough for another run to take the lock.
             ctx.require_lock_now()
             ctx.require_no_stop()
             ctx.frontends.service.cut_off_leader(host_of(world, self.from_server), drain_s=DRAIN_S)
             files.reveal()
+
+    def _wait_in_sync(self, ctx: StepContext, world: World) -> None:
+        """Servers do not vote for a candidate whose log is behind theirs.
+
+        The next attempt would take a whole election timeout.
+        """
+        endpoint, began = member_named(world, self.to_server).server.endpoint, ctx.clock.monotonic()
+
+        def poll() -> bool | Pending:
+            ahead = require_leads(ctx, self.from_server)
+            lag = ahead.log_index - ctx.api.raft_status(endpoint).log_index
+            if lag <= IN_SYNC_RECORDS:
+                return True
+            if ctx.clock.monotonic() - began > PROBED_S:
+                ctx.emit(Preparing(is_over=False))
+            return Pending(f"{lag} records behind")
+
+        ctx.wait_for(
+            f"{self.to_server} to catch up with {self.from_server.name}",
+            poll,
+            timeout_s=ctx.timeouts.catch_up_s,
+            interval_s=0.1,
+        )
 
     def verify(self, ctx: StepContext, world: World) -> str | None:
         new = member_named(world, self.to_server)
