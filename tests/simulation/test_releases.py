@@ -57,6 +57,8 @@ RETYPED = {
     "setting network.generations.a required",
     "setting network.generations.b required",
 }
+#: Removed on purpose, with an upgrade step in the release notes.
+REMOVED = {"command rebake --packages"}
 RETIRED = "rollout.gates.expected_seed_s: is retired and has no effect"
 
 
@@ -87,7 +89,7 @@ def put_back(release: str, name: str, store: MemoryStore, plan: Path) -> None:
 
 @each_release
 def test_nothing_of_its_interface_has_disappeared(release: str, interface: set[str]):
-    gone = recorded_interface(release) - interface - RETYPED
+    gone = recorded_interface(release) - interface - RETYPED - REMOVED
     assert sorted(line for line in gone if not line.endswith(REQUIRED)) == []
 
 

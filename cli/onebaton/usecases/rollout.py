@@ -116,7 +116,8 @@ def _roll_out_once(given: Context, show_plan: Callable[[PlanView], None] | None)
             return rollout.report_interruption()
         rollout.verify_cloud()
         report = rollout.finish()
-    if decision.differences.is_superseded and file is None and given.options.until is None:
+    is_plain = file is None and given.options.until is None and given.options.version is None
+    if decision.differences.is_superseded and is_plain:
         raise _SupersededError
     return report
 
