@@ -52,6 +52,8 @@ def _values(data: object, prefix: str = "") -> Iterator[tuple[str, object]]:
 
 
 def _portable(value: object, directory: Path) -> object:
+    if isinstance(value, Mapping):
+        return {key: _portable(item, directory) for key, item in value.items()}
     if isinstance(value, list):
         return [_portable(item, directory) for item in value]
     if isinstance(value, str):
