@@ -27,6 +27,7 @@ from onebaton.rollout.staging.operations import WaitForOperations
 from onebaton.rollout.staging.progress import Approval, is_unfinished
 from onebaton.rollout.staging.soak import SoakZone
 from onebaton.rollout.staging.state import Staging
+from onebaton.rollout.steps.hand_over import OtherLeaderError
 from onebaton.usecases.fsck import repair_after_migration
 from onebaton.usecases.revert import apply_revert
 from onebaton.views import ReportView
@@ -71,6 +72,8 @@ def roll_out(given: Context, show_plan: Callable[[PlanView], None] | None = None
         return _roll_out_once(given, show_plan)
     except _SupersededError:
         given.reporter.note("the earlier rollout is finished; the repository's change follows")
+    except OtherLeaderError as error:
+        given.reporter.note(f"{error.message}; the rollout goes on from there")
     except AbandonedCutError as error:
         given.reporter.warn(f"{error.message}; the rollout begins a new cut")
     with given.derive() as again:

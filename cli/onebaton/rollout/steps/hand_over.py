@@ -17,7 +17,6 @@ from onebaton.rollout.steps.proof import (
     leads,
     require_parity,
     wait_has_record,
-    wait_leads,
     wait_one_vip_holder,
     wait_write_through,
     write_once,
@@ -39,9 +38,12 @@ DRAIN_S = 0.2
 #: How many records the chosen server may lack when the drain begins. That many records reach it
 #: during the drain.
 IN_SYNC_RECORDS = 8
-#: If the chosen server still lags after this time, the probe slows down. On busy machines, its
-#: writes at the full rate can keep a follower behind for minutes.
-PROBED_S = 1.0
+#: The other servers are asked whether they lead only after this time, to spare the election.
+ELECTED_S = 3.0
+
+
+class OtherLeaderError(DeadlineError):
+    """Another server than the chosen one has won the election, and the zone serves."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -149,8 +151,6 @@ class HandOver(Step):
         with ctx.guard.quiesce(world, self.find_next_release(world)) as look:
             files.catch_up(lambda: look() | ctx.guard.hold_results())
             self._wait_in_sync(ctx, world)
-            # The copies may have taken long enough for another run to take the lock.
-            ctx.require_lock_now()
             ctx.require_no_stop()
             ctx.frontends.service.cut_off_leader(host_of(world, self.from_server), drain_s=DRAIN_S)
             files.reveal()
@@ -160,15 +160,20 @@ class HandOver(Step):
 
         The next attempt would take a whole election timeout.
         """
-        endpoint, began = member_named(world, self.to_server).server.endpoint, ctx.clock.monotonic()
+        endpoint = member_named(world, self.to_server).server.endpoint
+
+        def read_lag() -> int:
+            ahead = require_leads(ctx, self.from_server)
+            return ahead.log_index - ctx.api.raft_status(endpoint).log_index
 
         def poll() -> bool | Pending:
-            ahead = require_leads(ctx, self.from_server)
-            lag = ahead.log_index - ctx.api.raft_status(endpoint).log_index
-            if lag <= IN_SYNC_RECORDS:
-                return True
-            if ctx.clock.monotonic() - began > PROBED_S:
-                ctx.emit(Preparing(is_over=False))
+            if (lag := read_lag()) <= IN_SYNC_RECORDS:
+                # The waits may have taken long enough for another run to take the lock.
+                ctx.require_lock_now()
+                if (lag := read_lag()) <= IN_SYNC_RECORDS:
+                    return True
+            # On busy machines, the probe's full rate can keep a follower behind for minutes.
+            ctx.emit(Preparing(is_over=False))
             return Pending(f"{lag} records behind")
 
         ctx.wait_for(
@@ -180,11 +185,15 @@ class HandOver(Step):
 
     def verify(self, ctx: StepContext, world: World) -> str | None:
         new = member_named(world, self.to_server)
-        try:
-            wait_leads(ctx, new.server, interval_s=0.1)
-        except DeadlineError:
-            self._start_again(ctx, world)
-            raise
+        if (winner := self._wait_for_leader(ctx, world)) != new:
+            prove_nothing_lost(ctx, host_of(world, self.from_server), winner.host)
+            ctx.reporter.warn(
+                f"{winner.server.name} was elected; {self.from_server.name} stays stopped"
+            )
+            raise OtherLeaderError(
+                f"{winner.server.name} leads instead of {self.to_server}",
+                resolution="The zone serves. Run the same command again to resume.",
+            )
         wait_write_through(ctx, "the virtual IP", ctx.vip_endpoint)
         wait_one_vip_holder(ctx, new.host)
         proved = prove_nothing_lost(ctx, host_of(world, self.from_server), new.host)
@@ -194,17 +203,27 @@ class HandOver(Step):
             self._files(ctx, world).copy_logs()
         return proved
 
-    def _start_again(self, ctx: StepContext, world: World) -> None:
-        """Start the old leader again if no server leads.
+    def _wait_for_leader(self, ctx: StepContext, world: World) -> Member:
+        """Start the old leader again if no server is elected.
 
         Perhaps another server failed during the hand-over: with the old one there is a majority.
         """
-        if winner := next((m.server for m in world.members if leads(ctx, m.server)), None):
-            ctx.reporter.warn(f"{winner.name} was elected; {self.from_server.name} stays stopped")
-        else:
+        new, began = member_named(world, self.to_server), ctx.clock.monotonic()
+        others = [m for m in world.members if m.server not in (new.server, self.from_server)]
+
+        def poll() -> Member | Pending:
+            asked = (new, *others) if ctx.clock.monotonic() - began > ELECTED_S else (new,)
+            return next((m for m in asked if leads(ctx, m.server)), Pending("no server leads"))
+
+        try:
+            return ctx.wait_for(
+                f"{self.to_server} to lead", poll, timeout_s=ctx.timeouts.election_s, interval_s=0.1
+            )
+        except DeadlineError:
             ctx.reporter.warn(f"no server leads: {self.from_server.name} is started again")
             old = host_of(world, self.from_server)
             ctx.frontends.service.start(old, timeout_s=ctx.timeouts.start_s)
+            raise
 
 
 def prove_nothing_lost(ctx: StepContext, old: SshTarget, new: SshTarget) -> str | None:
