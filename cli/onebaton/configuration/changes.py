@@ -54,6 +54,8 @@ APPLIED = "var/lib/onebaton/overlay.json"
 #: miniONE copied these hooks into every network driver. They do nothing for other hypervisors, and
 #: from OpenNebula 7.0 on they fail, so that no VM with a NIC boots.
 _FIRECRACKER_HOOK = re.compile(r"var/lib/one/remotes/vnm/[^/]+/(pre|clean)\.d/firecracker")
+#: Up to 7.4.0 the packages have a stub of it, which an operator's script replaces.
+_FENCE_SCRIPT = "var/lib/one/remotes/hooks/ft/fence_host.sh"
 _FIRECRACKER_DRIVER = "var/lib/one/remotes/vmm/firecracker/deploy"
 _ORIGINAL, _DIGESTS, _MOUNTS = "original/", "digests", "mounts"
 
@@ -165,8 +167,9 @@ def inherit(edited: Edited, fresh: Files, accepted: Collection[str] = ()) -> Inh
         elif present.link:
             what, file, conflict = f"link to {present.text}", present, ""
         elif name not in edited.digests:
-            what, file = "added", present if new is None else None
-            conflict = "" if new is None else "the image has another file of this name"
+            is_free = new is None or name == _FENCE_SCRIPT
+            what, file = "added", present if is_free else None
+            conflict = "" if is_free else "the image has another file of this name"
         else:
             what, conflict, file = _carry(name, original, present, new, name in edited.migrated)
         if what:

@@ -69,3 +69,10 @@ def test_an_edited_file_that_the_release_lacks_is_carried_unless_its_loss_is_acc
     found = inherit(edited, image)
     assert (found.files, found.changes[0].conflict) == ({name: script}, "")
     assert inherit(edited, image, [f"/{name}"]).files == {}
+
+
+def test_an_own_fence_script_replaces_the_stub_of_an_older_release():
+    name = "var/lib/one/remotes/hooks/ft/fence_host.sh"
+    script = File(read_case("fence-script-to-7-4-1/fence_host.sh").encode(), 0o750)
+    found = inherit(Edited({name: script}, {}, {}), {name: File(b"exit 1")})
+    assert (found.files, found.changes[0].conflict) == ({name: script}, "")
