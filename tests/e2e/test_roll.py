@@ -253,8 +253,7 @@ def test_what_is_done_is_not_done_again(zone: Lab):
     assert zone.containers() == before
 
 
-def test_there_is_no_way_back(zone: Lab):
-    outcome = run(zone.command("rollout", "--version", OLD))
-    outcome.show("rollout to an older release")
-    assert outcome.status == REFUSED
-    assert "the target image is older than the zone" in outcome.err
+def test_the_way_back_is_a_roll(zone: Lab):
+    outcome = run(zone.command("plan", "--version", OLD, "--json"))
+    assert outcome.status == 3, outcome.err
+    assert json.loads(outcome.out)["to_version"] == OLD

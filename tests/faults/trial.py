@@ -198,7 +198,7 @@ class Trial:
         assert shown.status == 0, shown.err
         runs_on = shown.out.strip()
         if all(digest_of(entry) == runs_on for entry in of_release(images, NEW)):
-            self.lab.onebaton("bake", "--force")
+            self.lab.onebaton("bake", "--version", NEW, "--force")
         for entry in of_release(images, NEW):
             if digest_of(entry) == runs_on:
                 entry.rename(aside / entry.name)

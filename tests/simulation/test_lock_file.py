@@ -196,6 +196,13 @@ def test_another_version_by_option_has_its_own_entry(team: Team):
     assert "6.10.5" not in team.lock.read_text()
 
 
+def test_a_version_by_option_creates_no_file(team: Team):
+    team.lock.unlink()
+    team.run("bake", "--version", "6.10.6")
+    assert not team.lock.exists()
+    team.run("plan")
+
+
 def test_a_pull_request_may_edit_only_the_version(team: Team):
     team.zone.edit("6.10.5", "6.10.6")
     merged = team.commit()

@@ -168,7 +168,8 @@ class ImageConfig(Section):
     version: Version
     """OpenNebula version, e.g. 6.10.0."""
     channel: Name | None = None
-    """Use the image promoted to this channel. Default: the newest image of the version."""
+    """Use the image promoted to this channel. Default: the image that cluster.lock names, or else
+    the newest of the version."""
     repository: RepositoryConfig
     packages: Some[Package] = ("opennebula",)
     """Packages to install. Listing opennebula-flow, -gate, -form, -ks, -fireedge or -sunstone
@@ -539,7 +540,7 @@ class StagesConfig(Section):
 
 
 class NotifyConfig(Section):
-    """A webhook that receives a rollout's events."""
+    """A webhook that is told when a change of the zone starts and ends."""
 
     url: SecretSource | None = None
     """Source of the webhook's URL, to which JSON is posted."""

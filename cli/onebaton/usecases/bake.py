@@ -19,13 +19,16 @@ def bake(context: Context, *, force: bool) -> Image:
         lock = ImageLock(context)
         lock.refuse_channel()
         if force or lock.fitting is None or lock.fitting.digest in read_revoked(context):
-            return _publish(context, lock, bake_while_locked(context, force=force))
-        image = lock.obtain()
-        context.reporter.note(
-            f"{lock.path} names {image.short}, so nothing is baked "
-            "(`onebaton rebake` takes newer packages)"
-        )
-        return _publish(context, lock, image)
+            image = bake_while_locked(context, force=force)
+        else:
+            image = lock.obtain()
+            context.reporter.note(
+                f"{lock.path} names {image.short}, so nothing is baked "
+                "(`onebaton rebake` takes newer packages)"
+            )
+        # A new file with only the option's version would refuse the configured one.
+        is_named = lock.applies or context.options.version is None
+        return _publish(context, image, lock if is_named else None)
 
 
 def bake_while_locked(context: Context, *, force: bool, is_proposal: bool = False) -> Image:
@@ -72,7 +75,7 @@ def rebake(context: Context) -> tuple[Image, tuple[PackageRow, ...]]:
             context.platform.remove_image(baked)
             catalogue.remove(baked.name)
         if image != current:
-            _publish(context, lock, image)
+            _publish(context, image, lock)
     if not (before := catalogue.packages(running)):
         context.reporter.note(f"{running.short} has no list of its packages: all are shown")
     rows = changed_packages(before, catalogue.packages(image))
@@ -100,10 +103,10 @@ def _find_equal(context: Context, baked: Image, *preferred: Image) -> Image:
     return baked
 
 
-def _publish(context: Context, lock: ImageLock, baked: Image) -> Image:
+def _publish(context: Context, baked: Image, lock: ImageLock | None) -> Image:
     image = context.platform.publish_image(baked)
     if image != baked:
         context.catalogue.add(image)
-    if context.config.image.channel is None:
+    if lock is not None and context.config.image.channel is None:
         lock.write(image)
     return image

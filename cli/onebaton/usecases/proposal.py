@@ -44,6 +44,11 @@ def make_plan(context: Context, request: PlanRequest) -> tuple[PlanView | None, 
             "--sign-key signs one file of a plan",
             resolution="Name a file to write (--out FILE), or an existing one (--sign FILE).",
         )
+    if sign is not None and (request.markdown or request.bakes or request.rehearses):
+        raise UsageError(
+            "--sign only signs an existing plan",
+            resolution="Leave --markdown, --bake and --rehearse out, or make a plan with --out.",
+        )
     private_key = read_key(context, key)
     if sign is not None:
         digest = plan_file.write(sign, plan_file.read(sign).artefact, private_key)

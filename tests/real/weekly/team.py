@@ -30,7 +30,7 @@ TRACKED = "*\n!*/\n!/.gitignore\n!/cluster.yaml\n!/cluster.lock\n!/opennebula/**
 class WeeklyEstate(Estate):
     has_fireedge = False
     hosts_nodes = True
-    write_rates_hz = (5.0, 0.5)
+    write_rates_hz = (2.0, 0.2)
 
 
 @dataclass

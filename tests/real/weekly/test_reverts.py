@@ -7,6 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 from tests.real.administrator import CHANGES
+from tests.real.cloud import CANARY
 from tests.real.conftest import FIGURES
 from tests.real.lab import LOGS
 from tests.real.packages import LATEST, Packages
@@ -54,12 +55,19 @@ def require_settled(team: Team) -> None:
 
 
 def test_a_patch_release(team: Team):
-    images = list_images(team)
+    """The hypervisor gets the newer packages, and keeps them."""
+    images, hypervisor = list_images(team), team.estate.hypervisor
+    with team.administrator.edit() as settings:
+        settings.update(hypervisors={"upgrade": True}, verify={"template": CANARY})
+        del settings["rollout"]
+    team.commit("Upgrade the hypervisors too")
     team.administrator.choose_release(PATCH)
     commit_and_deploy(team, "patch release", PATCH)
     team.zone.cloud.require_drivers(PATCH)
     revert_and_deploy(team, "patch release", images)
     team.zone.cloud.require_drivers(LATEST)
+    installed = "dpkg-query -Wf '${source:Upstream-Version}' opennebula-node-kvm"
+    assert team.estate.sh(hypervisor, installed) == PATCH
 
 
 def test_a_package_with_a_service(team: Team):
