@@ -17,9 +17,7 @@ from onebaton.model.image import Image, Schema
 from onebaton.model.zone import version_key
 
 LIMIT_BYTES = 4 << 20
-_HEAD = (
-    "# Written by `onebaton bake` and `onebaton rebake`. Commit it, and do not edit it.\n"
-)
+_HEAD = "# Written by `onebaton bake` and `onebaton rebake`. Commit it, and do not edit it.\n"
 #: It is passed to programs, and must not look like an option.
 _Name = Annotated[str, Field(pattern=r"^[^-\s\p{Cc}][^\p{Cc}]*$")]
 
