@@ -154,7 +154,12 @@ def test_a_rollout_stops_waits_is_approved_and_ends(tmp_path, store, capsys):
         assert len(cluster.elections) == 1
         # All that is left are its reports, the nodes' records, and what `verify` compares with.
         left = [k for k in store.content if not k.startswith(("reports/", "journal/"))]
-        assert sorted(left) == ["cloud.json", "definitions.json", "state-copy.json"]
+        assert sorted(left) == [
+            "cloud.json",
+            "definitions.json",
+            "previous-images.txt",
+            "state-copy.json",
+        ]
         assert len(kept(store)) == 3
         cluster.clock.sleep(5.0)
         assert main(["rollout", *words]) == 0

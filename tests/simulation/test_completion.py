@@ -37,7 +37,7 @@ def zone(tmp_path, monkeypatch, capsys) -> Commands:
     [
         (["sta"], {"status"}),
         (["status", "--c"], {"--config", "--clone"}),
-        (["images", ""], {"list", "show", "add", "promote", "revoke", "prune"}),
+        (["images", ""], {"list", "show", "add", "lock", "promote", "revoke", "prune"}),
         (["images", "--js"], {"--json"}),
         (["images", "promote", ""], {short_name(BAKED)}),
         (["park", ""], {"z-a1", "z-a2", "z-a3"}),
