@@ -13,6 +13,9 @@ from tests.fakes.simulated.cluster import TRAFFIC
 from tests.fakes.simulated.commands import Commands, commands
 from tests.fakes.simulated.tool import running_zone
 
+from onebaton.rollout.steps.hand_over import OtherLeaderError
+from onebaton.usecases import rollout
+
 Tree = dict[Path, bytes]
 PATCHES = ("6.10.5", "6.10.6")
 PACKAGE = "inventory: {baked: [package:jq]}\nssh:"
@@ -236,6 +239,23 @@ def test_a_revert_after_the_failover_finishes_and_then_goes_back(team: Team):
     team.rebake_newer()
     team.zone.killed("rollout", at="after destroy z-b1")
     team.check_out(first)
+    team.deploy()
+    assert team.images == images
+
+
+def test_a_change_follows_a_rollout_that_was_retried(team: Team, monkeypatch):
+    first, images = team.commit(), team.images
+    team.rebake_newer()
+    team.zone.killed("rollout", at="after destroy z-b1")
+    team.check_out(first)
+    once, errors = rollout._roll_out_once, [OtherLeaderError("z-a2 leads instead of z-a1")]
+
+    def fail_first(*arguments):
+        if errors:
+            raise errors.pop()
+        return once(*arguments)
+
+    monkeypatch.setattr(rollout, "_roll_out_once", fail_first)
     team.deploy()
     assert team.images == images
 

@@ -69,9 +69,16 @@ def roll_out(given: Context, show_plan: Callable[[PlanView], None] | None = None
     :param show_plan: with it, a plan that was not reviewed is shown and has to be confirmed.
     """
     try:
-        return _roll_out_once(given, show_plan)
+        return _roll_out_or_retry(given, show_plan)
     except _SupersededError:
         given.reporter.note("the earlier rollout is finished; the repository's change follows")
+    with given.derive() as again:
+        return roll_out(again, show_plan)
+
+
+def _roll_out_or_retry(given: Context, show_plan: Callable[[PlanView], None] | None) -> ReportView:
+    try:
+        return _roll_out_once(given, show_plan)
     except OtherLeaderError as error:
         given.reporter.note(f"{error.message}; the rollout goes on from there")
     except AbandonedCutError as error:
