@@ -3,6 +3,7 @@
 It has a further entry for each version that was baked with ``--version``.
 """
 
+import shlex
 import tomllib
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass
@@ -116,5 +117,5 @@ def _unreadable(path: Path, *details: str) -> ImageLockError:
         f"{path} cannot be read",
         details=details[:10],
         resolution="Restore the file from git. After a merge conflict, take one side of the whole "
-        "file (`git checkout --theirs`), and run `onebaton bake`.",
+        f"file (`git checkout --theirs -- {shlex.quote(str(path))}`), and run `onebaton bake`.",
     )
