@@ -9,7 +9,7 @@ from onebaton.model.image import Image
 from onebaton.platform.factory import make_build
 from onebaton.workflows.change.change import require_no_clone
 from onebaton.workflows.target.locked import ImageLock
-from onebaton.workflows.target.target import Target, read_revoked
+from onebaton.workflows.target.target import Target, list_running_images, read_revoked
 
 
 def bake(context: Context, *, force: bool) -> Image:
@@ -87,8 +87,7 @@ def rebake(context: Context) -> tuple[Image, tuple[PackageRow, ...]]:
 
 def _find_running(context: Context, current: Image) -> Image | None:
     """After a cut-over, the nodes of the previous release exist until it is final."""
-    digests = {node.spec.image_digest for node in context.platform.nodes()}
-    running = (image for image in context.catalogue.list() if image.digest in digests)
+    running = list_running_images(context)
     return max(running, key=lambda i: (i.version == current.version, i.built_at), default=None)
 
 

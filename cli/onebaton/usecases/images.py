@@ -13,7 +13,7 @@ from onebaton.platform.module import describe_external_image
 from onebaton.usecases.clones import list_nodes_of_clones
 from onebaton.workflows.change.change import require_no_clone
 from onebaton.workflows.target.locked import ImageLock
-from onebaton.workflows.target.target import read_revoked
+from onebaton.workflows.target.target import list_running_images, read_revoked
 
 
 def list_images(context: Context, images: tuple[Image, ...] = ()) -> tuple[ImageRow, ...]:
@@ -51,9 +51,8 @@ def lock_image(context: Context, name: str | None) -> str:
 
 
 def _find_running(context: Context) -> Image:
-    digests = {node.spec.image_digest for node in context.platform.nodes()}
     version = context.config.image.version
-    running = [image for image in context.catalogue.find(version) if image.digest in digests]
+    running = [image for image in list_running_images(context) if image.version == version]
     if len(running) != 1:
         raise UsageError(
             f"the nodes run {len(running)} images of OpenNebula {version}",

@@ -209,6 +209,11 @@ def read_revoked(context: Context) -> Mapping[str, str]:
     return {digest: entry.reason for digest, entry in context.catalogue.revoked().items()}
 
 
+def list_running_images(context: Context) -> list[Image]:
+    digests = {node.spec.image_digest for node in context.platform.nodes()}
+    return [image for image in context.catalogue.list() if image.digest in digests]
+
+
 def find_present_image(context: Context, digest: str) -> Image | None:
     image = context.catalogue.by_digest(digest)
     return image if image is not None and context.platform.image_present(image) else None
