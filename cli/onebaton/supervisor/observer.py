@@ -9,13 +9,13 @@ from onebaton.supervisor.model import Mode, Node, Observation, Process
 from onebaton.supervisor.oned_log import OnedLog
 from onebaton.supervisor.raft_rules import is_unsettled
 from onebaton.supervisor.settings import HIDING_SCRIPT, MAY_HAVE_LED, PROBLEM, YIELDED
-from onebaton.supervisor.units import read_mode, read_units
+from onebaton.supervisor.units import read_invocations, read_mode, read_units
 from onebaton.supervisor.watching import DatabaseWatcher, ServerWatcher
 from onebaton.supervisor.zone_observer import Readings, ZoneObserver
 
 #: The vendor's election timeout. A shorter one does not make the supervisor less patient.
 SHORTEST_ELECTION_S = 5.0
-#: systemd is asked this seldom, except for some time after a change.
+#: systemd is asked this seldom, except after a change, and then until the units have settled.
 UNITS_S, CHANGING_S = 5.0, 30.0
 #: Exists while a planned step keeps the services ready (``node/leader_services/standby.sh``).
 _SUCCESSOR = Path("/run/onebaton-services")
@@ -29,6 +29,7 @@ class Observer:
         self._database: DatabaseWatcher | None = None
         self._servers: dict[tuple[str, int], ServerWatcher] = {}
         self._zone, self._oned_log = ZoneObserver(), OnedLog()
+        self._invocations = read_invocations()
         self._units, self._units_at, self._changed_at = read_units(), now, now
         self._previous: Observation | None = None
 
@@ -39,25 +40,30 @@ class Observer:
             self._database, self._zone = None, ZoneObserver()
 
     def observe(self, now: float) -> Observation:
-        node, previous = self._read_node(read_mode(), now), self._previous
+        node = self._read_node(read_mode(), now)
         if node.mode is Mode.MEMBER:
             seen = self._observe_zone(node, now)
         else:
             self.close()
             seen = Observation(node)
-        if previous is None or _summarise(seen) != _summarise(previous):
-            self._changed_at = now
         self._previous = seen
         return seen
 
+    def _refresh_units(self, mode: Mode, now: float) -> None:
+        units, previous, invocations = self._units, self._previous, read_invocations()
+        has_changed = invocations != self._invocations or (
+            previous is not None
+            and (mode, units.read_process()) != (previous.node.mode, previous.node.process)
+        )
+        if has_changed:
+            self._invocations, self._changed_at = invocations, now
+        is_recent = mode is not Mode.HANDS_OFF and now - self._changed_at < CHANGING_S
+        if has_changed or (is_recent and not units.is_settled()) or now - self._units_at >= UNITS_S:
+            self._units, self._units_at = read_units(), now
+
     def _read_node(self, mode: Mode, now: float) -> Node:
         settings, firewall, previous = self._settings, self._machine.firewall, self._previous
-        process = self._units.read_process()
-        has_changed = previous is not None and process is not previous.node.process
-        is_changing = mode is not Mode.HANDS_OFF and now - self._changed_at < CHANGING_S
-        if has_changed or is_changing or now - self._units_at >= UNITS_S:
-            self._units, self._units_at = read_units(), now
-            process = self._units.read_process()
+        self._refresh_units(mode, now)
         local = _LOCAL_ADDRESS.findall(Path("/proc/net/fib_trie").read_text())
         held = [vip.partition("/")[0] in local for vip in settings.vips]
         if any(held) and not MAY_HAVE_LED.exists():
@@ -78,7 +84,7 @@ class Observer:
             settings.server_id,
             max(SHORTEST_ELECTION_S, settings.election_timeout_ms / 1000),
             settings.broadcast_timeout_ms / 1000,
-            process,
+            self._units.read_process(),
             firewall.filter,
             firewall.error,
             is_loading=self._units.is_loading(),
@@ -119,13 +125,6 @@ class Observer:
             self._servers.pop(place).stop()
         for place in places - self._servers.keys():
             self._servers[place] = ServerWatcher(*place)
-
-
-def _summarise(seen: Observation) -> tuple[object, ...]:
-    """What changes before a service has to be started or stopped."""
-    node = seen.node
-    services = node.missing_services, node.running_services
-    return node.mode, node.process, seen.role, seen.is_listening, node.has_any_address, services
 
 
 def _read_free_mib() -> int | None:

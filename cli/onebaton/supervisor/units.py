@@ -1,5 +1,6 @@
 """What systemd says of ``oned`` and of the leader's services."""
 
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -13,6 +14,7 @@ HOOK_MANAGER = "opennebula-hem.service"
 _OPTIONAL = tuple(f"opennebula-{name}.service" for name in ("flow", "gate", "form"))
 #: It starts with the hook manager.
 _KUBERNETES = "opennebula-ks.service"
+_NAMES = (ONED, HOOK_MANAGER, *_OPTIONAL, _KUBERNETES)
 _SYSTEM = Path("/etc/systemd/system")
 #: While a planned step holds the server (``node/service/waiting.sh``, ``cutover/nodes/held.sh``).
 _HELD = (Path("/run/onebaton-waiting"), _SYSTEM / f"{ONED}.d/91-onebaton-held.conf")
@@ -21,6 +23,8 @@ _KEPT = Path(f"/run/systemd/system/{HOOK_MANAGER}.d")
 #: While a step tries a service with another file (``configuration/overlay/try_service.sh``).
 _TRIED = "*.onebaton-real"
 _IDLE = ("inactive", "failed")
+#: systemd keeps a link here for each unit that runs.
+_INVOCATIONS = Path("/run/systemd/units")
 
 
 def read_mode() -> Mode:
@@ -39,14 +43,32 @@ def is_at_gate() -> bool:
         return False
 
 
+def read_invocations() -> list[str]:
+    """Identify the units' present runs. This costs far less than ``systemctl``."""
+    found = []
+    for name in _NAMES:
+        with suppress(FileNotFoundError):
+            found.append(str((_INVOCATIONS / f"invocation:{name}").readlink()))
+    return found
+
+
 @dataclass(frozen=True, slots=True)
 class Units:
-    """``pid`` is that of ``oned``, or 0, and ``state`` is its unit's ``ActiveState``."""
+    """``pid`` is that of ``oned``, or 0, and ``state`` is its unit's ``ActiveState``.
+
+    :param is_busy: one of the units is starting or stopping, or has a job.
+    """
 
     pid: int
     state: str
     missing_services: tuple[str, ...]
     running_services: tuple[str, ...]
+    is_busy: bool
+
+    def is_settled(self) -> bool:
+        """Whether this stays true until a unit starts or ends."""
+        has_died = self.state == "active" and self.read_process() is not Process.RUNNING
+        return not (self.is_busy or has_died)
 
     def read_process(self) -> Process:
         if is_at_gate():
@@ -66,13 +88,14 @@ class Units:
 
 
 def read_units() -> Units:
-    names = (ONED, HOOK_MANAGER, *_OPTIONAL, _KUBERNETES)
     properties = "--property=ActiveState,Job,LoadState,MainPID,UnitFileState"
-    blocks = programs.run("systemctl", "show", properties, *names).split("\n\n")
+    blocks = programs.run("systemctl", "show", properties, *_NAMES).split("\n\n")
     units = {
         name: dict(line.split("=", 1) for line in block.splitlines())
-        for name, block in zip(names, blocks, strict=True)
+        for name, block in zip(_NAMES, blocks, strict=True)
     }
+    steady = ("active", *_IDLE)
+    is_busy = any(unit.get("Job") or unit["ActiveState"] not in steady for unit in units.values())
     oned = units.pop(ONED)
     needed = [name for name in _OPTIONAL if units[name].get("UnitFileState") == "enabled"]
     needed += [HOOK_MANAGER] if units[HOOK_MANAGER]["LoadState"] == "loaded" else []
@@ -83,4 +106,4 @@ def read_units() -> Units:
     if any(Path("/etc/one").glob(_TRIED)):
         running = []
     stoppable = (name for name in running if units[name]["ActiveState"] != "deactivating")
-    return Units(int(oned["MainPID"]), oned["ActiveState"], tuple(missing), tuple(stoppable))
+    return Units(int(oned["MainPID"]), oned["ActiveState"], (*missing,), (*stoppable,), is_busy)
