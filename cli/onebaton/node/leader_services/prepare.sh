@@ -40,7 +40,13 @@ systemd-run --quiet --collect --unit onebaton-services --description "Keep the l
   bash --norc -euo pipefail $standby/keep_ready.sh
 start_web_services
 
-until [ -e $standby/started ] && [ -z "$(list_unready)" ]; do
+# Polls compete with the services' start, so the other checks wait until these files exist.
+has_loaded() {
+  local name
+  for name in $services; do [ -e "$standby/ready/$name" ] || return 1; done
+  [ -e $standby/started ]
+}
+until has_loaded && [ -z "$(list_unready)" ]; do
   [ $SECONDS -lt "$wait_s" ] || break
   sleep 0.2
 done
