@@ -206,7 +206,11 @@ def test_a_reviewed_plan_goes_back_with_the_hypervisors(tmp_path, monkeypatch, c
     assert zone.run("rollout") == 0, zone.err
     zone.edit(*REVERT)
     zone.planned()
+    planned = [step["id"] for step in json.loads(zone.plan.read_text())["plan"]["steps"]]
     assert zone.run("rollout", "--plan", str(zone.plan)) == 0, zone.err
+    numbers = re.findall(r"\[(\d+)/(\d+)\] (?!done)", zone.err)
+    assert numbers == [(f"{n + 1}", f"{len(planned)}") for n in range(len(planned))]
+    assert planned[-1].startswith("destroy:")
     assert {*hosts.of_all("packages")} == {NEW.version}
     assert {*hosts.of_all("drivers"), *hosts.of_all("agent")} == {OLD.version}
     assert zone.run("hypervisors status") == 0, zone.out

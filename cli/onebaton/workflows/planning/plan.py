@@ -58,7 +58,7 @@ class Decision:
     """A plan, and what it was decided on; ``examined`` is ``None`` if the doctor was not needed.
 
     :param plan: for the front-ends.
-    :param waves: of the hypervisors: before the leader changes, and after the last step.
+    :param waves: of the hypervisors: before the leader changes, and afterwards.
     :param preflight: what was read on the hypervisors for them.
     :param numbered: the ids of the steps as an earlier plan of this rollout has numbered them.
     :param effects: on VMs, templates and services, as far as they do not refuse the rollout.
@@ -115,9 +115,13 @@ class Decision:
     def whole_plan(self) -> Plan:
         """The plan to show, with the waves in their places."""
         steps, at = self.plan.transitions, self.leader_change or 0
+        end = len(steps)
+        if Situation(self.desired, self.world).goes_back:
+            # The cloud is verified with the older drivers, before the old nodes are destroyed.
+            end -= self.staged.remaining.count("retired")
         early = as_transitions(self.waves[0], steps[at].before if steps else self.world.quorum)
-        late = as_transitions(self.waves[1], steps[-1].after if steps else self.world.quorum)
-        return Plan((*self.renewal, *steps[:at], *early, *steps[at:], *late))
+        late = as_transitions(self.waves[1], steps[end - 1].after if steps else self.world.quorum)
+        return Plan((*self.renewal, *steps[:at], *early, *steps[at:end], *late, *steps[end:]))
 
     @property
     def numbers(self) -> StepNumbers:
