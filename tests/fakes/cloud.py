@@ -60,6 +60,7 @@ class FakeCloud:
     origins: Callable[[str], Origins] = lambda _name: Origins()
     templates: int = 1
     hooks: dict[str, str] = field(default_factory=dict)
+    images: dict[str, tuple[str, str]] = field(default_factory=dict)
 
     def check_old_servers(self, generations: Generations, _clock: object) -> Findings:
         return self.on_old(generations)
@@ -92,6 +93,9 @@ class FakeCloud:
 
     def list_hooks(self, _leader: SshTarget) -> dict[str, str]:
         return self.hooks
+
+    def locate_images(self, _leader: SshTarget) -> dict[str, tuple[str, str]]:
+        return self.images
 
     def compare_files(self, _ctx, _leader, _node) -> list[Finding]:
         return self.lacking

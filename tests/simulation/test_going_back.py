@@ -125,6 +125,16 @@ def test_an_object_that_is_created_during_the_roll_stops_it_before_the_leader_ch
     assert zone.cluster.elections == []
 
 
+@pytest.mark.parametrize("strategy", ["swap"])
+def test_the_abort_of_a_swap_searches_too_once_the_newer_patch_leads(before):
+    before.killed("rollout", at="after cut_off_leader z-a1")
+    before.cluster.clock.sleep(30.0)
+    use_new_feature(before)
+    before.refused("abort", "--yes", naming="--accept-loss row:vm_pool:7")
+    assert before.run("abort", "--yes", "--accept-loss", "row:vm_pool:7") == 0, before.err
+    assert_rolled(before.cluster, desired(3, "swap", of=OLD))
+
+
 def follow_remedies(zone: Commands) -> None:
     """Roll out; after a refusal, try the commands that it names, in their order."""
     if zone.run("rollout") == 0:
@@ -301,6 +311,33 @@ def test_a_hook_whose_script_is_removed_refuses_the_plan(before, cloud):
     before.refused("plan", naming="hook:billing")
     cloud.hooks = {}
     assert before.run("rollout") == 0, before.err
+
+
+DATASTORE = "/var/lib/one/datastores/103"
+MOUNT = "    mounts: [{source: 'nas.example.org:/one', path: /mnt/second}]\n"
+LINK = f"    links: [{{path: {DATASTORE}, target: /mnt/second/one}}]\n"
+DECLARED = f"inventory:\n  declared:\n    hosts: [192.0.2.9 kvm9]\n{MOUNT}{LINK}"
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "status"),
+    [
+        (MOUNT + LINK, "", 4),
+        (MOUNT, "", 4),
+        (LINK, "", 4),
+        ("/mnt/second", "/mnt/renamed", 3),
+        ("    hosts: [192.0.2.9 kvm9]\n", "", 3),
+    ],
+    ids=["both", "the mount", "the link", "a new name", "something else"],
+)
+def test_images_whose_storage_is_removed_refuse_the_plan(before, cloud, old, new, status):
+    before.edit("ssh:", f"{DECLARED}ssh:")
+    assert before.run("rollout") == 0, before.err
+    before.edit(old, new)
+    assert before.run("plan") == 3, before.err
+    cloud.images = {"103": (DATASTORE, "/mnt/second/one"), "1": ("/var/lib/one/1",) * 2}
+    assert before.run("plan") == status, before.err
+    assert before.run("plan", "--accept-loss", "datastore:103") == 3, before.err
 
 
 def test_a_firewall_that_is_removed_is_not_compared(before, cloud):

@@ -90,6 +90,12 @@ class SshCloud(Cloud):
         hooks = self.probe.read_targets(leader).hooks.items()
         return {name: posixpath.join(_HOOKS, command.split(" ")[0]) for name, command in hooks}
 
+    def locate_images(self, leader: SshTarget) -> Mapping[str, tuple[str, str]]:
+        targets = self.probe.read_targets(leader)
+        paths = {n: targets.datastores[n] for n, names in targets.images.items() if names}
+        resolved = self.probe.resolve_links(leader, [*paths.values()]) if paths else ()
+        return dict(zip(paths, zip(paths.values(), resolved, strict=True), strict=True))
+
     def compare(
         self, ctx: StepContext, world: World, nodes: Sequence[SshTarget], gone: Collection[str] = ()
     ) -> tuple[Baseline, Findings]:

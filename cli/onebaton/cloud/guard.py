@@ -94,6 +94,9 @@ class Cloud(Protocol):
     def list_hooks(self, leader: SshTarget) -> Mapping[str, str]:
         """The path of the program of each hook that runs on the leader, by its name."""
 
+    def locate_images(self, leader: SshTarget) -> Mapping[str, tuple[str, str]]:
+        """The directory of each datastore that has images, and where links lead from there."""
+
     def count_templates(self, leader: Member, name: str) -> int:
         """How many VM templates have this name."""
 

@@ -228,6 +228,10 @@ class Probe:
             results |= {key: Result("fail") for key in keys if key not in results}
         return {**results, **run_monitors(self.ssh, host, targets.monitors)}
 
+    def resolve_links(self, host: SshTarget, paths: Sequence[str]) -> list[str]:
+        script = shlex.join(["realpath", "--canonicalize-missing", "--", *paths])
+        return self._run(host, script, "locating the datastores").splitlines()
+
     def read_directories(self, host: SshTarget, targets: Targets) -> Mapping[str, Directory]:
         output = self._run(
             host,

@@ -15,9 +15,11 @@ from onebaton.rollout import repair
 from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.progress import goal_of, half_done
+from onebaton.rollout.situation import Situation
 from onebaton.views import ReportView
 from onebaton.workflows.change.change import begin_change, make_step_context
 from onebaton.workflows.observation import observe
+from onebaton.workflows.planning.going_back import judge_going_back
 from onebaton.workflows.servers import recount_servers
 from onebaton.workflows.target.target import Target, find_present_image
 
@@ -46,6 +48,10 @@ def _confirm(context: Context) -> None:
     world = observe(context)
     if (begun := find_begun(context, world)) is not None:
         plan = plan_abort(context, begun, world)
+        if begun.strategy == "swap":
+            situation = Situation(_find_way_back(context, begun, world), world)
+            for warning in judge_going_back(context, situation, "onebaton abort"):
+                context.reporter.warn(warning)
         if question := describe_abort(plan):
             context.confirm(question, "")
 
@@ -92,6 +98,10 @@ def plan_abort(context: Context, begun: DesiredState, world: World) -> Plan:
     """
     if begun.strategy != "swap":
         return repair.plan_abort(begun, world)
+    return repair.plan_swap_back(_find_way_back(context, begun, world), world)
+
+
+def _find_way_back(context: Context, begun: DesiredState, world: World) -> DesiredState:
     former = repair.find_former(begun, world)
     image = find_present_image(context, former.image_digest)
     if image is None:
@@ -100,5 +110,4 @@ def plan_abort(context: Context, begun: DesiredState, world: World) -> Plan:
             details=[former.image_digest],
             resolution=repair.RESUME_ROLLOUT,
         )
-    back = replace(begun, image=image, revision=former.revision, aborted_build=begun.build)
-    return repair.plan_swap_back(back, world)
+    return replace(begun, image=image, revision=former.revision, aborted_build=begun.build)

@@ -1,13 +1,16 @@
 """What a rollout takes from the front-ends because the repository has removed it."""
 
+import posixpath
 import re
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from pathlib import PurePosixPath
 
 from onebaton.adoption.firewall.translate import is_firewall_tool
 from onebaton.cloud.removed import Departure, Origins, Removal, list_departures
 from onebaton.config.firewall import FIREWALL_ITEM
 from onebaton.context import Context
 from onebaton.definition.records import find_record
+from onebaton.definition.settings import list_items
 from onebaton.image import baked
 from onebaton.model.finding import Finding
 from onebaton.model.image import Image
@@ -34,7 +37,8 @@ def find_departures(context: Context, situation: Situation) -> tuple[Departure, 
     found = list_departures(removal, origins, kept=(config.zone.port, GRPC_PORT))
     declared = {f"port:{port}" for port in config.fates.declared.ports}
     refusals = [_still_declared(one) for one in found if one.is_certain and one.item in declared]
-    refuse_required(context, (*refusals, *_find_orphaned_hooks(context, situation, removal)))
+    refusals += _find_orphaned_hooks(context, situation, removal)
+    refuse_required(context, (*refusals, *_find_unmounted_datastores(context, leader.node)))
     if _loses_firewall(context, leader.node, removal):
         found.append(Departure(FIREWALL_ITEM, "its entries in the inventory", is_certain=True))
     return tuple(one for one in found if one.item not in declared)
@@ -108,6 +112,33 @@ def _still_declared(departure: Departure) -> Finding:
         f"of the new image takes the port: --accept-loss {departure.item}",
         loss=departure.item,
     )
+
+
+def _find_unmounted_datastores(context: Context, node: Node) -> Iterator[Finding]:
+    """A datastore is an object of the database, which a commit cannot remove with its storage."""
+    record, wanted = find_record(context.definitions.load(), node), list_items(context.config)
+    if record is None or {*record.items} <= {*wanted}:
+        return
+    had, has = _select(record.items, "mount:"), _select(wanted, "mount:")
+    links = {link.path: link.target for link in context.config.fates.declared.links}
+    for number, (path, now) in context.cloud.locate_images(node.host).items():
+        if link := _find_parent(path, links):
+            then = posixpath.join(posixpath.dirname(link), links[link] + path.removeprefix(link))
+        else:
+            then = path if _find_parent(path, record.items) else now
+        if _find_parent(now, had) and not _find_parent(posixpath.normpath(then), has):
+            yield Finding(
+                "datastore-without-storage",
+                f"datastore {number} has images in {now}",
+                "the repository has removed its mount or its link, so new nodes would lack them",
+                "Keep both, or delete the images first. To go on without them: "
+                f"--accept-loss datastore:{number}",
+                loss=f"datastore:{number}",
+            )
+
+
+def _find_parent(path: str, directories: Iterable[str]) -> str | None:
+    return next(filter(PurePosixPath(path).is_relative_to, directories), None)
 
 
 def _find_orphaned_hooks(
