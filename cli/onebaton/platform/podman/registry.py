@@ -2,7 +2,6 @@
 
 import base64
 import json
-import os
 import shutil
 import tempfile
 from collections.abc import Callable, Iterator
@@ -19,6 +18,7 @@ from onebaton.model.image import Image
 from onebaton.model.secret import Secret
 from onebaton.platform.podman.images import CHANGE_TIMEOUT_S, TRANSFER_TIMEOUT_S, Podman
 from onebaton.ports import Reporter
+from onebaton.util.scratch import nameless_file
 
 #: Reads a secret, given its source and the name of its setting.
 ReadSecret = Callable[[SecretSource, str], Secret]
@@ -104,10 +104,9 @@ class Registry:
         options = []
         with ExitStack() as stack:
             if self._auth_file is not None:
-                # A file without a name (mode 600) is gone even if this run is killed.
-                file = stack.enter_context(tempfile.TemporaryFile("w", buffering=1))
-                print(self._auth_file.reveal(), file=file)
-                options.append(f"--authfile=/proc/{os.getpid()}/fd/{file.fileno()}")
+                file = stack.enter_context(nameless_file())
+                file.write_text(self._auth_file.reveal())
+                options.append(f"--authfile={file}")
             if self.settings.ca is not None:
                 directory = stack.enter_context(tempfile.TemporaryDirectory())
                 shutil.copyfile(self.settings.ca, Path(directory, "ca.crt"))

@@ -21,6 +21,7 @@ from onebaton.errors import ConfigError
 from onebaton.model.image import Image
 from onebaton.model.node import Node, NodeState
 from onebaton.model.world import Member, World
+from onebaton.rollout.progress import RolloutRecord
 from onebaton.util.lists import grouped
 from onebaton.workflows.target.overlay import read_own_image
 
@@ -89,9 +90,13 @@ class Revisions:
         return grouped((node.spec.revision, node) for node in own)
 
     @cached_property
+    def _unfinished(self) -> RolloutRecord | None:
+        return self.context.notes.rollout.load()
+
+    @cached_property
     def _begun(self) -> list[Node]:
         """The new nodes of an unfinished rollout to the image."""
-        record = self.context.notes.rollout.load()
+        record = self._unfinished
         is_own = record is not None and record.digest == self.image.digest
         return self._groups.get(record.revision, []) if record and is_own else []
 
@@ -136,7 +141,7 @@ class Revisions:
             node.spec for node in self.world.nodes if node.spec.image_digest == self.image.digest
         )
         unused = 1 + max([-1, *(spec.revision for spec in own)])
-        record = self.context.notes.rollout.load()
+        record = self._unfinished
         if record is not None and record.digest == self.image.digest:
             unused = max(unused, record.revision)
         return max(fitting, key=lambda number: (number in serving, number), default=unused)
@@ -146,9 +151,9 @@ class Revisions:
 
         A revert creates them again: a former leader's log may have records that the zone lacks.
         """
-        record, nodes = self.context.notes.rollout.load(), self._groups[revision]
+        nodes = self._groups[revision]
         is_serving = any(member.node in nodes for member in self.world.members)
-        return record is not None and nodes != self._begun and not is_serving
+        return self._unfinished is not None and nodes != self._begun and not is_serving
 
     @property
     def for_rehearsal(self) -> int:

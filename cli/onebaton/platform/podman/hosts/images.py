@@ -1,10 +1,8 @@
 """Sends images to podman hosts, and removes them there."""
 
 import contextlib
-import os
 import shlex
-import tempfile
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -20,18 +18,12 @@ from onebaton.platform.podman.hosts.layers import Delta
 from onebaton.platform.podman.hosts.survey import target_of
 from onebaton.platform.podman.images import IMPORT_TIMEOUT_S, TRANSFER_TIMEOUT_S, Podman
 from onebaton.ports import Reporter
+from onebaton.util.scratch import nameless_file
 
 #: While an image is packed, the disk is flushed this often.
 FLUSH_S = 0.1
 #: /tmp may be in memory.
 _SCRATCH = "/var/tmp"  # noqa: S108 - only for files without a name
-
-
-@contextlib.contextmanager
-def _scratch_file() -> Iterator[Path]:
-    """A file without a name is gone even if this run is killed."""
-    with tempfile.TemporaryFile(dir=_SCRATCH) as file:
-        yield Path(f"/proc/{os.getpid()}/fd/{file.fileno()}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,7 +64,7 @@ class HostImages:
         if not sent:
             return
         self.reporter.progress(f"packing {short_name(name)}")
-        with _scratch_file() as archive:
+        with nameless_file(_SCRATCH) as archive:
             save = partial(self._save, digest.removeprefix("sha256:"), holder, archive)
             with in_background(save) as saving:
                 # This machine may be a host too; see load_image.sh.
@@ -96,7 +88,7 @@ class HostImages:
 
     def fetch(self, name: str, digest: str, holder: SshTarget) -> None:
         """Copy an image from a host to this machine."""
-        with _scratch_file() as archive:
+        with nameless_file(_SCRATCH) as archive:
             self._save(digest.removeprefix("sha256:"), holder, archive)
             self.reporter.progress(f"unpacking {short_name(name)}")
             self.podman.run(
