@@ -3,11 +3,11 @@
 import posixpath
 import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from pathlib import PurePosixPath
 
 from onebaton.adoption.firewall.translate import is_firewall_tool
 from onebaton.cloud.removed import Departure, Origins, Removal, list_departures
 from onebaton.config.firewall import FIREWALL_ITEM
+from onebaton.config.inventory import is_below
 from onebaton.context import Context
 from onebaton.definition.records import find_record
 from onebaton.definition.settings import list_items
@@ -138,7 +138,7 @@ def _find_unmounted_datastores(context: Context, node: Node) -> Iterator[Finding
 
 
 def _find_parent(path: str, directories: Iterable[str]) -> str | None:
-    return next(filter(PurePosixPath(path).is_relative_to, directories), None)
+    return next((one for one in directories if is_below(path, one)), None)
 
 
 def _find_orphaned_hooks(
