@@ -49,21 +49,24 @@ class Observer:
         self._previous = seen
         return seen
 
-    def _refresh_units(self, mode: Mode, now: float) -> None:
+    def _read_process(self, mode: Mode, now: float) -> Process:
+        """Ask systemd again first, if its last answer may be outdated."""
         units, previous, invocations = self._units, self._previous, read_invocations()
+        process = units.read_process()
         has_changed = invocations != self._invocations or (
-            previous is not None
-            and (mode, units.read_process()) != (previous.node.mode, previous.node.process)
+            previous is not None and (mode, process) != (previous.node.mode, previous.node.process)
         )
         if has_changed:
             self._invocations, self._changed_at = invocations, now
         is_recent = mode is not Mode.HANDS_OFF and now - self._changed_at < CHANGING_S
         if has_changed or (is_recent and not units.is_settled()) or now - self._units_at >= UNITS_S:
             self._units, self._units_at = read_units(), now
+            return self._units.read_process()
+        return process
 
     def _read_node(self, mode: Mode, now: float) -> Node:
         settings, firewall, previous = self._settings, self._machine.firewall, self._previous
-        self._refresh_units(mode, now)
+        process = self._read_process(mode, now)
         local = _LOCAL_ADDRESS.findall(Path("/proc/net/fib_trie").read_text())
         held = [vip.partition("/")[0] in local for vip in settings.vips]
         if any(held) and not MAY_HAVE_LED.exists():
@@ -84,7 +87,7 @@ class Observer:
             settings.server_id,
             max(SHORTEST_ELECTION_S, settings.election_timeout_ms / 1000),
             settings.broadcast_timeout_ms / 1000,
-            self._units.read_process(),
+            process,
             firewall.filter,
             firewall.error,
             is_loading=self._units.is_loading(),
