@@ -45,7 +45,7 @@ PRODUCTION_FILE = "production.json"
 #: password. Carried files and mounts would expose production's keys and storage.
 NOT_INHERITED: Mapping[str, bool | set[str]] = {
     **dict.fromkeys(("clones", "clone", "stages", "notify", "seed", "plans", "backup"), True),
-    **dict.fromkeys(("inventory", "verify", "hypervisors"), True),
+    **dict.fromkeys(("inventory", "verify", "hypervisors", "monitoring"), True),
     "configuration": True,  # Context.config reads production's present one
     "image": {"channel"},
     "database": {"password"},

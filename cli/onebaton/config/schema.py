@@ -20,6 +20,7 @@ from onebaton.config.distributions import Distribution, named_by_base
 from onebaton.config.hypervisors import HostUpgradeConfig
 from onebaton.config.inventory import InventoryConfig, VerifyConfig
 from onebaton.config.kvm import KvmConfig
+from onebaton.config.monitoring import MonitoringConfig
 from onebaton.config.overlay import OverlayConfig
 from onebaton.config.podman import PodmanConfig
 from onebaton.config.provisioners import ProvisionerConfig
@@ -491,7 +492,7 @@ Stage = Literal["provisioned", "prepared", "held", "cut", "joined", "handed-over
 #: Stages after which a rollout may wait. Not after the cut: the zone is one server then.
 SoakStage = Literal["provisioned", "prepared", "held", "joined", "handed-over", "retired"]
 
-#: What is sent to the webhook of a rollout.
+#: What is sent to the webhook.
 Event = Literal["begun", "stage", "waiting", "finished", "failed"]
 
 EVENTS: tuple[Event, ...] = ("begun", "stage", "waiting", "finished", "failed")
@@ -734,6 +735,8 @@ class ClusterConfig(Section):
     plans: PlansConfig = PlansConfig()
     stages: StagesConfig = StagesConfig()
     notify: NotifyConfig = NotifyConfig()
+    monitoring: MonitoringConfig | None = None
+    """Each node serves /metrics for Prometheus, /health and /leader (docs/monitoring.md)."""
     terraform: Text = "terraform"
     """Program that makes and destroys nodes: terraform, or one that speaks its language, such as
     tofu."""

@@ -17,6 +17,7 @@ def apply_firewall(ssh: Ssh, target: SshTarget, config: ClusterConfig) -> None:
     rules = [*map(Allowance.parse, config.fates.declared.firewall)]
     if not rules or config.clone is not None:
         return
+    rules += config.monitoring.allowances if config.monitoring else []
     nodes = [*config.network.places, *(vip.address for vip in config.zone.vips)]
     _require_ssh(ssh, target, rules, config.ssh.port)
     text = render_template("firewall.nft.j2", {"nodes": sorted({*nodes}), "rules": rules})

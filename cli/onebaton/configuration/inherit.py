@@ -27,6 +27,7 @@ from onebaton.errors import ConfigError, RefusedError, StepFailedError
 from onebaton.model.facts import ConfigChange
 from onebaton.model.finding import refuse_if_any
 from onebaton.model.losses import offer_losses
+from onebaton.model.image import Image
 from onebaton.model.node import SshTarget
 from onebaton.node.access.answers import parse_or_raise
 from onebaton.node.access.archives import TIMEOUT_S, read_archive
@@ -40,6 +41,9 @@ class NodeSources:
 
     def find_overlay(self, _host: SshTarget, /) -> Overlay | None:
         """Return the node's overlay; ``None`` if it is to have that of its source."""
+        return None
+
+    def find_image(self, _host: SshTarget, /) -> Image | None:
         return None
 
     def list_wanted(self) -> Overlay:

@@ -2,7 +2,7 @@
 
 import base64
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import PurePosixPath
 from secrets import token_hex
@@ -71,17 +71,7 @@ class NodeSetup(NodeChanges):
             password.reveal(),
             " ".join(server.known_as for server in sorted(servers)),
             config.zone.name,
-            Settings(
-                address=host.address,
-                server_id=server_id,
-                zone_id=config.zone.id,
-                port=config.zone.port,
-                grpc_port=GRPC_PORT,
-                database=config.database.name,
-                election_timeout_ms=election_timeout_ms,
-                vips={vip.cidr: vip.interface for vip in config.zone.vips},
-                broadcast_timeout_ms=config.oned.broadcast_timeout_ms,
-            ).to_json(),
+            self._describe_zone(host, server_id, election_timeout_ms).to_json(),
         ]
         _grant_access(self._db(host), config.database.user, password)
         lines = [base64.b64encode(text.encode("utf-8", "surrogateescape")) for text in contents]
@@ -92,6 +82,31 @@ class NodeSetup(NodeChanges):
             interfaces=" ".join(interface for interface, _ in hook.vips),
         )
         run(script, what="writing oned.conf", stdin=b"\n".join([*lines, b""]))
+
+    def _describe_zone(self, host: SshTarget, server_id: int, election_timeout_ms: int) -> Settings:
+        """What the node's supervisor has to know."""
+        config = self.config
+        settings = Settings(
+            address=host.address,
+            server_id=server_id,
+            zone_id=config.zone.id,
+            port=config.zone.port,
+            grpc_port=GRPC_PORT,
+            database=config.database.name,
+            election_timeout_ms=election_timeout_ms,
+            vips={vip.cidr: vip.interface for vip in config.zone.vips},
+            broadcast_timeout_ms=config.oned.broadcast_timeout_ms,
+        )
+        if config.monitoring is None or (image := self.sources.find_image(host)) is None:
+            return settings
+        return replace(
+            settings,
+            metrics_port=config.monitoring.port,
+            metrics_clients=[*map(str, config.monitoring.clients)],
+            image=image.short,
+            version=image.version,
+            certificates_script=shell.script("renewal/served.sh"),
+        )
 
     def check_syntax(self, host: SshTarget) -> None:
         for name, file in self.read_named([host], STATEMENT_FILES).items():

@@ -15,6 +15,8 @@ from onebaton.configuration.overlay.directory import read_overlay
 from onebaton.configuration.overlay.model import Entry, Overlay
 from onebaton.definition.clones import fit_to_clone
 from onebaton.definition.settings import list_items, list_settings
+from onebaton.image.catalogue import Catalogue
+from onebaton.model.image import Image
 from onebaton.model.node import Node, NodeSpec, SshTarget
 from onebaton.model.secret import Secret
 from onebaton.ports import Store
@@ -120,6 +122,10 @@ class Definitions(NodeSources):
     def find_overlay(self, host: SshTarget, /) -> Overlay | None:
         record = next((one for one in self.load() if one.describes(host)), None)
         return self._read_overlay(record.overlay) if record else None
+
+    def find_image(self, host: SshTarget, /) -> Image | None:
+        record = next((one for one in self.load() if one.describes(host)), None)
+        return Catalogue(self.store).by_digest(record.image_digest) if record else None
 
     def list_provided(self) -> Collection[str]:
         return {item for record in self.load() for item in record.items}

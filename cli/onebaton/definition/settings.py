@@ -39,13 +39,14 @@ def list_settings(config: ClusterConfig) -> tuple[str, ...]:
         ("zone", config.zone, {"more_vips", "monitor_address"}),
         ("oned", config.oned, None),
         ("database", config.database, {"user"}),
+        ("monitoring", config.monitoring, None),
         (DECLARED.removesuffix("."), config.fates.declared, declared),
     )
     lines = [f"zone.hook: {' '.join(config.zone.hook)}"] if config.zone.hook else []
     for key, section, names in sections:
-        lines += _flatten(
-            key, section.model_dump(mode="json", include=names, exclude_defaults=True)
-        )
+        if section is not None:
+            changed = section.model_dump(mode="json", include=names, exclude_defaults=True)
+            lines += _flatten(key, changed)
     return tuple(sorted({*lines}))
 
 

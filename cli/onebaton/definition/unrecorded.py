@@ -46,6 +46,8 @@ def _is_met(line: str, rows: Rows) -> bool:
             return [HostVolume.parse(value).mount_point] in rows["mount"]
         case "mounts" | "platform.shares":
             return [json.loads(value)["path"]] in rows["mount"]
+        case "monitoring.clients" | "monitoring.port":
+            return False
         case "firewall":
             return bool(_decode(rows, "firewall.nft"))
         case "links":

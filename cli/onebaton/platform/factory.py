@@ -76,12 +76,13 @@ def make_platform(
         return make_module_platform(config, settings, reporter, clock, lock)
     from onebaton.platform.aws.adapter import AwsPlatform
 
+    monitoring = config.monitoring
     return AwsPlatform(
         settings=settings,
         oned_port=config.zone.port,
         ssh_port=config.ssh.port,
         packages=config.image.packages,
-        ports=config.fates.declared.ports,
+        ports=(*config.fates.declared.ports, *([monitoring.port] if monitoring else [])),
         backend=_choose_backend(config, settings.kind, settings.region),
         fence=fence,
         ssh=ssh,

@@ -9,6 +9,7 @@ from onebaton.supervisor import actions, api, programs
 from onebaton.supervisor.database import DatabaseError
 from onebaton.supervisor.machine import Machine
 from onebaton.supervisor.observer import Observer
+from onebaton.supervisor.overview import Overview
 from onebaton.supervisor.rules import decide
 from onebaton.supervisor.schedule import STANDSTILL_S, Schedule
 from onebaton.supervisor.settings import (
@@ -30,11 +31,18 @@ def main() -> None:
     if not ALIVE.exists() and HIDING_SCRIPT.exists():
         MAY_HAVE_LED.touch()
     _notify("READY=1")
+    overview, is_serving = Overview(), False
     while True:
-        _supervise(Settings.read())
+        settings = Settings.read()
+        if settings.metrics_port and not is_serving:
+            from onebaton.supervisor import monitoring
+
+            monitoring.serve(settings, overview)
+            is_serving = True
+        _supervise(settings, overview)
 
 
-def _supervise(settings: Settings) -> None:
+def _supervise(settings: Settings, overview: Overview) -> None:
     """Returns when the settings have changed."""
     machine, schedule, last = Machine(settings), Schedule(), time.monotonic()
     observer = Observer(machine, last)
@@ -47,7 +55,8 @@ def _supervise(settings: Settings) -> None:
         # An observation that took long is out of date.
         if time.monotonic() - now <= STANDSTILL_S:
             for action in schedule.choose(decide(seen), now):
-                _take(machine, action)
+                _take(machine, action, overview)
+        overview.note(seen, now)
         _end_round()
         time.sleep(TICK_S)
     observer.close()
@@ -55,13 +64,15 @@ def _supervise(settings: Settings) -> None:
     machine.election_lock.release()
 
 
-def _take(machine: Machine, action: actions.Action) -> None:
+def _take(machine: Machine, action: actions.Action, overview: Overview) -> None:
+    overview.taken[type(action)] += 1
     is_critical = isinstance(action, actions.RaiseAlarm | actions.ReportFailedUpdate)
     text, priority = str(action), CRITICAL if is_critical else NOTICE
     try:
         machine.take(action)
     except (*programs.ERRORS, *api.ERRORS, DatabaseError) as error:
         text, priority = f"{text}; that failed: {type(error).__name__} {error}", ERROR
+        overview.failed[type(action)] += 1
     if action.is_quiet and priority != ERROR:
         return
     sys.stderr.write(f"<{priority}>{text}\n")

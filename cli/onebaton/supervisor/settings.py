@@ -24,7 +24,10 @@ MAY_HAVE_LED = Path("/run/onebaton-may-have-led")
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """``vips`` has the interface of each ``ADDRESS/PREFIX``. A new node has the defaults."""
+    """``vips`` has the interface of each ``ADDRESS/PREFIX``. A new node has the defaults.
+
+    The fields from ``metrics_port`` on are set only if the node serves metrics.
+    """
 
     address: str = ""
     server_id: int = -1
@@ -35,6 +38,11 @@ class Settings:
     election_timeout_ms: int = 5000
     vips: dict[str, str] = field(default_factory=dict)
     broadcast_timeout_ms: int = 500
+    metrics_port: int = 0
+    metrics_clients: list[str] = field(default_factory=list)
+    image: str = ""
+    version: str = ""
+    certificates_script: str = ""
 
     def to_json(self) -> str:
         return json.dumps(asdict(self))

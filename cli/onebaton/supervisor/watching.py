@@ -16,11 +16,16 @@ INTERVAL_S = 0.5
 
 
 class Loop:
-    def __init__(self, ask: Callable[[], None], end: Callable[[], None] = lambda: None) -> None:
+    def __init__(
+        self,
+        ask: Callable[[], None],
+        end: Callable[[], None] = lambda: None,
+        interval_s: float = INTERVAL_S,
+    ) -> None:
         def run() -> None:
             while not self._stopped.is_set():
                 ask()
-                self._stopped.wait(INTERVAL_S)
+                self._stopped.wait(interval_s)
             end()
 
         self._stopped = threading.Event()

@@ -25,6 +25,8 @@ listening() {
       fi
       # A process that was started by hand, or by cron, stays in the unit of that service.
       if [[ $unit =~ ^(sshd?|crond?|user@.*)\.service$ && $rest != *'"sshd"'* ]]; then unit=-; fi
+      # Its port follows from cluster.yaml.
+      [ "$unit" != onebaton-supervisor.service ] || continue
       printf '%s\t%s\t%s\n' "${address##*:}" "${address%:*}" "$unit"
     done < <(setpriv --reuid "$uid" --regid "$gid" --clear-groups "${like_fireedge[@]}" ss -H -l -t -n -p -e)
   done

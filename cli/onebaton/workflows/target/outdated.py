@@ -1,13 +1,16 @@
 """Why the nodes are outdated, and what keeps a rollout from bringing them up to date."""
 
 import contextlib
+from collections.abc import Iterator
 from dataclasses import dataclass
 
+from onebaton.config.monitoring import LIBRARY
 from onebaton.context import Context
 from onebaton.errors import RefusedError
 from onebaton.image.lock import ImageLockError
 from onebaton.model.cutover import CutoverState
 from onebaton.model.finding import Finding, refuse_if_any
+from onebaton.model.image import Image
 from onebaton.model.world import World
 from onebaton.rollout.gates import FINALIZE_OR_UNDO
 from onebaton.rollout.plan import Plan
@@ -68,6 +71,7 @@ def compare_repository(context: Context, target: Target, world: World, plan: Pla
             follow_ups.append(f"{unbaked.what}: {unbaked.evidence}. {unbaked.remedy}")
         else:
             refusals.append(unbaked)
+    refusals += _check_monitoring(context, image)
     if plan.steps and has_overlay(context):
         fresh, servers = read_image_files(context, image), read_servers(context, world)
         refusals += dict.fromkeys(find_conflicts(context, fresh, servers))
@@ -80,6 +84,16 @@ def compare_repository(context: Context, target: Target, world: World, plan: Pla
     if any(line.startswith(_DRIVERS, 1) and not line.startswith(_HOOKS, 1) for line in changes):
         follow_ups.append(_SYNC)
     return Differences(changes, tuple(warnings), tuple(follow_ups))
+
+
+def _check_monitoring(context: Context, image: Image) -> Iterator[Finding]:
+    if context.config.monitoring is not None and LIBRARY not in context.catalogue.packages(image):
+        yield Finding(
+            "rebake-needed",
+            f"the image {image.short} cannot serve what `monitoring` asks for",
+            f"it lacks {LIBRARY}",
+            f"Bake it again: {context.options.command_line('rebake')}",
+        )
 
 
 def _names_another(target: Target) -> bool:
