@@ -48,6 +48,7 @@ nav:
       - emergencies.md
       - recovery.md
       - day-two.md
+      - monitoring.md
       - configuration.md
       - backups.md
       - clones.md

@@ -27,7 +27,7 @@ DEMO=("${COMMON[@]}" "${CONTAINERS[@]}" packer mmdebstrap debian-archive-keyring
 # mariadb-server-core is the server without a service: the tests start it.
 TESTS=("${DEMO[@]}" "${LIBVIRT[@]}" "${DISKS[@]}" busybox-static chromium curl dpkg-dev git jq
     libvirt-daemon mariadb-client mariadb-server-core nftables python3-mysqldb qemu-system-x86 restic rsync
-    ruby-mysql2 ruby-nokogiri ruby-sqlite3 tcpdump apache2-utils docker-registry openssl)
+    ruby-mysql2 ruby-nokogiri ruby-sqlite3 tcpdump apache2-utils docker-registry openssl prometheus)
 
 log() { printf 'setup: %s\n' "$@" >&2; }
 has() { command -v "$1" >/dev/null; }

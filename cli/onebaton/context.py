@@ -88,12 +88,14 @@ if TYPE_CHECKING:
     from onebaton.operations.handover.driver_results import DriverResults, Run
     from onebaton.operations.handover.ports import Drivers
     from onebaton.operations.ports import Operations
+    from onebaton.passwords.adapter import Logins
     from onebaton.renewal.adapter import SecretFiles
     from onebaton.rollback.ports import Reversal
 
 #: Asks the operator whether to do something, in words that follow "this would"; the second text is
 #: a word to type instead of "y". Raises an error unless the answer is yes.
 Confirm = Callable[[str, str], None]
+API_TIMEOUT_S = 5.0
 
 
 class SystemClock:
@@ -155,6 +157,11 @@ class Context(contextlib.ExitStack):
     @cached_property
     def password(self) -> Secret:
         return self.read_secret(self.config.zone.credentials.password, "zone.credentials.password")
+
+    def log_in(self, password: Secret) -> None:
+        """Observe the zone with this password or token from now on."""
+        self.password = password
+        self.api = self.open_api(API_TIMEOUT_S)
 
     def session(self) -> Secret:
         return session_of(self.config.zone.credentials.user, self.password)
@@ -230,14 +237,19 @@ class Context(contextlib.ExitStack):
 
     @cached_property
     def api(self) -> ZoneApi:
-        return self.open_api(5.0)
+        return self.open_api(API_TIMEOUT_S)
 
     def open_api(
-        self, timeout_s: float, *, connect_timeout_s: float = 2.0, scale: bool = True
+        self,
+        timeout_s: float,
+        password: Secret | None = None,
+        *,
+        connect_timeout_s: float = 2.0,
+        scale: bool = True,
     ) -> OneZone:
         """Open the API. ``scale`` applies the configured factor to its deadlines."""
         return OneZone(
-            self.session(),
+            session_of(self.config.zone.credentials.user, password or self.password),
             zone_id=self.config.zone.id,
             timeout_s=timeout_s,
             connect_timeout_s=min(connect_timeout_s, timeout_s),
@@ -521,6 +533,13 @@ class Context(contextlib.ExitStack):
         from onebaton.renewal.adapter import SecretFiles
 
         return SecretFiles(self.ssh, self.config, self.reporter, self.clock)
+
+    @cached_property
+    def logins(self) -> "Logins":
+        from onebaton.passwords.adapter import Logins
+
+        open_api = partial(self.open_api, 15.0)
+        return Logins(self.ssh, self.config, self.reporter, self.clock, open_api)
 
     @cached_property
     def state_copies(self) -> StateCopies:

@@ -38,7 +38,7 @@ GROUPS = {
         "verify": ("health", "check that the cloud works: hypervisors, datastores, ports, a VM"),
         "drift": ("health", "show where the zone differs from its configuration"),
         "logs": ("health", "show oned's logs of all servers, merged by time"),
-        "report": ("health", "list the reports of all runs, or show one"),
+        "report": ("health", "show who has changed the zone, or the report of one run"),
     },
     "Maintain and repair": {
         "hypervisors": ("hypervisors", "show and upgrade the hypervisors' packages and drivers"),
@@ -47,6 +47,7 @@ GROUPS = {
         "unpark": ("servers", "return a parked server to service"),
         "replace": ("servers", "replace a failed or suspect node by a new one from the same image"),
         "recover": ("servers", "repair the zone after a fault: servers, data and operations"),
+        "password": ("servers", "change oneadmin's or serveradmin's password on all servers"),
         "fsck": ("health", "check the database of the running zone, and repair its counters"),
         "exec": ("health", "run a command on the leader, such as onevm list"),
     },

@@ -52,6 +52,7 @@ SHARED_OPTIONS = {
     "inventory": "",
     "logs": "clone",
     "park": "clone accept_loss interrupt_operations break_lock json",
+    "password": "interrupt_operations accept_loss break_lock json",
     "plan": "clone version cut accept_loss json",
     "rebake": "version break_lock json",
     "rehearse": "clone version accept_loss break_lock json",

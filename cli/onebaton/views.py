@@ -87,6 +87,26 @@ class StageRow:
 
 
 @dataclass(frozen=True, slots=True)
+class Initiator:
+    """Who has started a run, and from what. An unknown part is empty.
+
+    :param actor: the user of the CI system, or else ``USER@HOST``.
+    :param is_modified: the configuration had changes that the commit lacks.
+    :param job: the URL of the CI job.
+    """
+
+    actor: str = ""
+    commit: str = ""
+    is_modified: bool = False
+    job: str = ""
+
+    def __str__(self) -> str:
+        edits = " with uncommitted changes" if self.is_modified else ""
+        parts = (("by", self.actor, ""), ("commit", self.commit[:12], edits), ("job", self.job, ""))
+        return ", ".join(f"{word} {value}{more}" for word, value, more in parts if value)
+
+
+@dataclass(frozen=True, slots=True)
 class ReportView:
     """The result of a run.
 
@@ -96,6 +116,7 @@ class ReportView:
     :param gaps: of the API; ``services`` has those of the other services at the virtual IP.
     :param alert: names the hypervisors that cannot run the zone's drivers; empty if all can.
     :param resumes: the earlier runs of the same rollout. The gaps include theirs.
+    :param changes: ``WHAT: BEFORE → AFTER``, and the repository's lines that begin with - or +.
     """
 
     title: str
@@ -113,6 +134,8 @@ class ReportView:
     alert: str = ""
     services: tuple[GapRow, ...] = ()
     resumes: tuple[str, ...] = ()
+    initiator: Initiator = Initiator()
+    changes: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

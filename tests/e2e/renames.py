@@ -21,14 +21,14 @@ FAILURES = (AssertionError, OSError, HTTPException, ExpatError, xmlrpc.client.Er
 
 
 class Renames:
-    """Renames security groups through the virtual IP, twelve a second.
+    """Renames security groups through the virtual IP, by default twelve a second.
 
     :ivar acknowledged: the name of each row, if the zone has acknowledged its last write.
     :ivar times: of the acknowledgements in the latest block of ``writing``.
     """
 
-    def __init__(self, lab: Lab, rows: int) -> None:
-        self._lab = lab
+    def __init__(self, lab: Lab, rows: int, period_s: float = PERIOD_S) -> None:
+        self._lab, self._period_s = lab, period_s
         first = f"{time.time():.0f}"
         create = (lab.vip, "one.secgroup.allocate")
         self._rows = [lab.call(*create, f'NAME="{first}-{number}"') for number in range(rows)]
@@ -51,7 +51,7 @@ class Renames:
         }
         for client in clients:
             client.start()
-            time.sleep(PERIOD_S / len(CLIENTS))
+            time.sleep(self._period_s / len(CLIENTS))
         try:
             yield
             assert all(client.is_alive() for client in clients), "the clients ran out of rows"
@@ -62,7 +62,7 @@ class Renames:
                 client.join(None if timeout_s == TIMEOUT_S else 1.0)
 
     def _write(self, rows: Iterator[int], stop: threading.Event, timeout_s: float) -> None:
-        while not stop.wait(PERIOD_S):
+        while not stop.wait(self._period_s):
             with self._guard:
                 row, name = next(rows, None), next(self._names)
             if row is None:

@@ -27,7 +27,7 @@ def zone(tmp_path, monkeypatch, capsys, notices) -> Commands:
 
 
 def take(notices) -> list[tuple[str, str]]:
-    told = [(notice.event, notice.text) for notice in notices if not notice.stage]
+    told = [(n.event, n.text.partition(" by ")[0]) for n in notices if n.event != "stage"]
     notices.clear()
     return told
 
@@ -65,6 +65,18 @@ def test_a_rollback_is_told_as_one(zone: Commands, notices, is_revert):
     assert take(notices) == both("Abort of the rollout of zone z")
 
 
+def test_a_rollout_that_waits_says_for_what(zone: Commands, notices):
+    subject = "Rollout of zone z to 6.10.5"
+    zone.edit("rollout:\n", "stages: {approve: [handed-over]}\nrollout:\n")
+    assert zone.run("rollout", "--until", "provisioned") == 0, zone.err
+    assert notices[1].text == f"{subject} has completed the stage provisioned"
+    text = f"{subject} waits after the stage provisioned, until someone runs `onebaton rollout"
+    assert take(notices)[-1][1].startswith(text)
+    assert zone.run("rollout") == 3, zone.err
+    text = f"{subject} waits for an approval before the stage handed-over: `onebaton continue"
+    assert [(event, said[: len(text)]) for event, said in take(notices)[1:]] == [("waiting", text)]
+
+
 def test_nothing_is_told_if_nothing_is_done(zone: Commands, notices):
     assert zone.run("abort", "--yes") == 0, zone.err
     assert zone.run("finalize", "--yes") == 0, zone.err
@@ -74,7 +86,11 @@ def test_nothing_is_told_if_nothing_is_done(zone: Commands, notices):
 
 @pytest.mark.parametrize(
     ("error", "ending"),
-    [(StepFailedError("no room"), "failed: no room"), (KeyboardInterrupt(), "was interrupted")],
+    [
+        (StepFailedError("no room"), "failed: no room"),
+        (KeyboardInterrupt(), "was interrupted"),
+        (ZeroDivisionError(), "failed: an internal error (ZeroDivisionError)"),
+    ],
 )
 def test_a_run_that_ends_early_has_failed(zone: Commands, notices, error, ending):
     def fail() -> None:

@@ -106,6 +106,12 @@ def test_what_is_told_arrives_in_order_and_what_is_not_asked_for_does_not(serve)
     }
 
 
+def test_a_chat_shows_the_text_as_it_is(serve):
+    service = serve(200)
+    told(service.url, Notice("failed", "z", "run-1", 1.5, "ada@pc: <!channel> & @all"))
+    assert service.heard[0]["text"] == "ada@pc: &lt;!channel&gt; &amp; @\u200ball"
+
+
 @pytest.mark.parametrize(
     ("answers", "attempts", "warned"),
     [

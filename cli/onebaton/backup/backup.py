@@ -20,7 +20,7 @@ from onebaton.config.aws import AwsConfig
 from onebaton.config.kvm import KvmConfig
 from onebaton.config.podman import PodmanConfig
 from onebaton.config.schema import ModuleConfig, PlatformConfig
-from onebaton.errors import UnavailableError
+from onebaton.errors import StepFailedError, UnavailableError
 from onebaton.frontends import SshFrontEnds
 from onebaton.model.node import SshTarget
 from onebaton.model.world import Member, World
@@ -46,6 +46,8 @@ CARRIED_FILE = "carried.tar"
 NAME, SCHEMA, VERSION, TERM = "backup", "schema", "version", "term"
 #: The tag of a log part with its catalogue's path. Without it, the backup has no disks.
 DISKS = "disks"
+#: The tag of a log part with the digest of the backup's secrets. The log can change a password.
+SECRETS = "secrets"
 #: For a database dump at any rate limit.
 DUMP_TIMEOUT_S = 24 * 3600.0
 
@@ -205,7 +207,11 @@ class BackupTaker:
         tags = {NAME: name, SCHEMA: schema_of(member), VERSION: str(member.version)}
         script = dump_script(self._database, "none", pace_mib_s=self.pace_mib_s)
         self.restic.save_large(DATABASE, self._dump(source, script), at=begin, tags=tags)
-        self._store_log(world, source, name, first)
+        if not self._store_log(world, member, name, first):
+            raise StepFailedError(
+                f"the secrets of {source.name} have changed during the backup",
+                resolution="Run the same command again.",
+            )
         self.restic.save(FILES, pack_files(archive), at=begin, tags={NAME: name})
         return self._read(name)
 
@@ -213,14 +219,16 @@ class BackupTaker:
         """Store the log records since a backup.
 
         :returns: ``None`` if the zone's log does not continue the backup: the schema changed, the
-            zone was restored, or records were purged.
+            zone was restored, records were purged, or a password was changed.
         """
         self._store_first_disks(backup.name)
         member, last = choose_source(world), backup.log[-1]
         if schema_of(member) != backup.schema or self._term(member.host, last.last) != last.term:
             return None
-        self._store_log(world, member.host, backup.name, last.last)
-        return self._read(backup.name)
+        if last.snapshot.tags.get(SECRETS) != _digest_secrets(member):
+            return None
+        is_stored = self._store_log(world, member, backup.name, last.last)
+        return self._read(backup.name) if is_stored else None
 
     def _store_first_disks(self, name: str) -> None:
         """This comes first, because it can take so long that records of the log are purged."""
@@ -232,22 +240,30 @@ class BackupTaker:
             backup for backup in read_backups(self.restic.snapshots()) if backup.name == name
         )
 
-    def _store_log(self, world: World, source: SshTarget, name: str, first: int) -> None:
-        """Store the log from ``first``, with every write acknowledged by now."""
+    def _store_log(self, world: World, member: Member, name: str, first: int) -> bool:
+        """Store the log from ``first``, with every write acknowledged by now.
+
+        :returns: ``False`` if the secrets have changed since the observation. Nothing is stored
+            then, because the restored servers could not log in to each other.
+        """
+        source = member.host
 
         def mark() -> tuple[float, int]:
             return self.ctx.clock.now(), self._wait_caught_up(world, source)
 
         tags = {NAME: name}
         at, last = self.disks.follow(mark, tags) if self.disks else mark()
+        if (self.frontends.secrets.secret_digest(source) or "") != _digest_secrets(member):
+            return False
         if self.disks and (catalogue := self.disks.save(tags)):
             tags[DISKS] = catalogue
         script = shell.script(
             "node/raft/dump_log.sh", database=self._database, first=first, last=last
         )
-        tags[TERM] = str(self._term(source, last))
+        tags |= {TERM: str(self._term(source, last)), SECRETS: _digest_secrets(member)}
         path = LOG.format(first=first, last=last)
         self.restic.save(path, self._dump(source, script), at=at, tags=tags)
+        return True
 
     def _dump(self, source: SshTarget, script: str) -> Source:
         return lambda: self.frontends.ssh.pipe(
@@ -309,3 +325,7 @@ def place_of(platform: PlatformConfig) -> str:
 
 def schema_of(member: Member) -> str:
     return str(member.facts.schema) if member.facts is not None else ""
+
+
+def _digest_secrets(member: Member) -> str:
+    return (member.facts.secret_digest or "") if member.facts is not None else ""

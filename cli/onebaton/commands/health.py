@@ -91,7 +91,7 @@ def fsck(
 
 @command(report_app, "report list")
 def list_reports(call: Call) -> Answer:
-    """List the reports of all runs, oldest first."""
+    """Show the zone's history: who has changed what, oldest first."""
     return Answer(usecases.reports.read_report(call.obj), empty=NO_REPORTS)
 
 

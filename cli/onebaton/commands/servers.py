@@ -1,6 +1,6 @@
-"""``switchover``, ``park``, ``unpark``, ``replace`` and ``recover``."""
+"""``switchover``, ``park``, ``unpark``, ``replace``, ``recover`` and ``password``."""
 
-from typing import Annotated
+from typing import Annotated, Literal
 
 from typer import Argument, Option
 
@@ -105,3 +105,20 @@ def recover(
     """
     chosen = use_copy or (), discard_copy or (), use_row or ()
     return Answer(usecases.recover.recover(call.obj, *chosen))
+
+
+@command(app, "password")
+def password(
+    call: Call,
+    user: Annotated[
+        Literal["oneadmin", "serveradmin"],
+        Argument(metavar="USER", help="oneadmin or serveradmin."),
+    ],
+) -> Answer:
+    """Change oneadmin's or serveradmin's password on all servers, while the zone serves.
+
+    oneadmin gets the password in zone.credentials.password, so put the new one there first.
+    serveradmin gets a random one, and OneGate, OneFlow and FireEdge are restarted. All servers have
+    to be healthy. If the command is interrupted, run it again.
+    """
+    return Answer(usecases.password.change_password(call.obj, user))

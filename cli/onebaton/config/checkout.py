@@ -53,6 +53,15 @@ class Checkout:
             resolution="Pass --default-branch NAME.",
         )
 
+    def read_commit(self) -> str:
+        return self._ask("rev-parse", "--verify", "HEAD").strip()
+
+    def has_changes(self, files: Iterable[Path]) -> bool:
+        """Whether git would commit something at or below these files, which may be anywhere."""
+        inside = (path for path in map(Path.resolve, files) if path.is_relative_to(self.root))
+        status = ("--no-optional-locks", "status", "--porcelain", "--untracked-files=all", "--")
+        return bool(self._ask(*status, *(f":(literal){path}" for path in inside)))
+
     def is_branch_name(self, name: str) -> bool:
         return self._run("check-ref-format", f"refs/heads/{name}").status == 0
 

@@ -1,7 +1,7 @@
 """The nodes' metrics and health checks in ``cluster.yaml``."""
 
 from onebaton.config.firewall import Allowance
-from onebaton.config.types import Port, Section, Some, Subnet
+from onebaton.config.types import AddressOrSubnet, Port, Section, Some
 
 #: Images of earlier versions of onebaton lack it, and cannot serve metrics.
 LIBRARY = "python3-prometheus-client"
@@ -10,7 +10,7 @@ LIBRARY = "python3-prometheus-client"
 class MonitoringConfig(Section):
     """Each node serves /metrics for Prometheus, /health and /leader (docs/monitoring.md)."""
 
-    clients: Some[Subnet]
+    clients: Some[AddressOrSubnet]
     """Addresses or ranges that may ask, e.g. [10.0.0.5, 10.1.0.0/24]."""
     port: Port = 9633
     """TCP port, on the node's own address."""

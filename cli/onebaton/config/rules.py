@@ -16,6 +16,7 @@ from onebaton.config.packages import describe_removal, is_removed
 from onebaton.config.podman import PodmanConfig
 from onebaton.config.schema import ClusterConfig, NetworkConfig
 from onebaton.model.federation import MASTER_ID
+from onebaton.model.zone import GRPC_PORT
 
 #: The name of a setting, such as ``clones.subnets[0]``, and how it contradicts another one.
 Conflict = tuple[str, str]
@@ -224,6 +225,12 @@ def _encryption(config: ClusterConfig) -> Iterator[Conflict]:
         yield "s3.kms_key_id", f"needs s3.encryption aws:kms, not {chosen}"
 
 
+def _monitoring_port(config: ClusterConfig) -> Iterator[Conflict]:
+    taken = {config.ssh.port, config.zone.port, GRPC_PORT, *config.fates.declared.ports}
+    if config.monitoring is not None and config.monitoring.port in taken:
+        yield "monitoring.port", f"{config.monitoring.port} is used by another service of the nodes"
+
+
 def _signatures(config: ClusterConfig) -> Iterator[Conflict]:
     if config.plans.require_signature and not config.plans.public_keys:
         yield "plans.require_signature", "needs a key in plans.public_keys"
@@ -304,6 +311,7 @@ RULES: tuple[Callable[[ClusterConfig], Iterator[Conflict]], ...] = (
     _one_fate,
     _host_failures,
     _encryption,
+    _monitoring_port,
     _signatures,
     _seeds,
     _clones_isolated,

@@ -61,6 +61,12 @@ def _read_subnet(value: object) -> IPv4Network:
     return found.network
 
 
+def _read_address_or_subnet(value: object) -> IPv4Network:
+    if isinstance(value, str) and "/" not in value:
+        return IPv4Network(_read_address(value))
+    return _read_subnet(value)
+
+
 def absolute(text: str, info: ValidationInfo) -> str:
     """Resolve a path against the configuration's directory, if that is known."""
     directory = info.context.get(DIRECTORY) if isinstance(info.context, dict) else None
@@ -210,6 +216,7 @@ Port = Annotated[int, Field(ge=1, le=65535)]
 Address = Annotated[IPv4Address, BeforeValidator(_read_address)]
 Interface = Annotated[IPv4Interface, BeforeValidator(_read_interface)]
 Subnet = Annotated[IPv4Network, BeforeValidator(_read_subnet)]
+AddressOrSubnet = Annotated[IPv4Network, BeforeValidator(_read_address_or_subnet)]
 ExistingFile = Annotated[Path, BeforeValidator(_existing_file)]
 ExistingFolder = Annotated[Path, BeforeValidator(_existing_directory)]
 ExistingPath = Annotated[Path, BeforeValidator(_existing_path)]

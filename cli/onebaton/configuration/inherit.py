@@ -26,8 +26,8 @@ from onebaton.configuration.overlay.model import Applied, Overlay
 from onebaton.errors import ConfigError, RefusedError, StepFailedError
 from onebaton.model.facts import ConfigChange
 from onebaton.model.finding import refuse_if_any
-from onebaton.model.losses import offer_losses
 from onebaton.model.image import Image
+from onebaton.model.losses import offer_losses
 from onebaton.model.node import SshTarget
 from onebaton.node.access.answers import parse_or_raise
 from onebaton.node.access.archives import TIMEOUT_S, read_archive

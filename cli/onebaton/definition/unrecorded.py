@@ -46,8 +46,6 @@ def _is_met(line: str, rows: Rows) -> bool:
             return [HostVolume.parse(value).mount_point] in rows["mount"]
         case "mounts" | "platform.shares":
             return [json.loads(value)["path"]] in rows["mount"]
-        case "monitoring.clients" | "monitoring.port":
-            return False
         case "firewall":
             return bool(_decode(rows, "firewall.nft"))
         case "links":
@@ -56,7 +54,7 @@ def _is_met(line: str, rows: Rows) -> bool:
             return bool(
                 re.search(rf"[\s='](?:{re.escape(value)})[\s']", _decode(rows, "declared.sh"))
             )
-    return True
+    return not key.startswith("monitoring.")
 
 
 def _find_other_memory(config: ClusterConfig, rows: Rows) -> Iterator[int]:

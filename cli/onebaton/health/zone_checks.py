@@ -188,8 +188,9 @@ def secrets(case: DoctorInputs) -> Iterator[Finding]:
         yield blocker(
             "the secrets of the servers differ",
             "; ".join(f"{file}: {against(names)}" for file, names in files) or against(groups),
-            "Find out which server is right. Make these files in /var/lib/one/.one the same on "
-            "the others: copy them, and remove those that it does not have.",
+            "If `onebaton password` was interrupted, run it again. Otherwise, find out which "
+            "server is right. Make these files in /var/lib/one/.one the same on the others: copy "
+            "them, and remove those that it does not have.",
         )
     yield from case.others_unknown(digests, "no digest of /var/lib/one/.one")
     yield seen(f"one digest of /var/lib/one/.one on {len(digests)} machines")

@@ -63,11 +63,14 @@ def _list_since_scaling(body: dict[str, Any]) -> list[dict[str, Any]]:
     return log[starts[-1] :] if starts else []
 
 
+def is_stable(service: ServiceOperation) -> bool:
+    return service.state in _STABLE or service.state.startswith("FAILED")
+
+
 def decide(service: ServiceOperation, waited_s: float, now: float) -> Verdict | Wait:
-    is_stable = service.state in _STABLE or service.state.startswith("FAILED")
     if _has_shrunk(service) and waited_s >= START_S:
         return _shrink(service, now)
-    if service.is_growing or not is_stable:
+    if service.is_growing or not is_stable(service):
         return Wait("OneFlow is changing it")
     if service.strays:
         return _adopt(service, now)

@@ -16,7 +16,7 @@ from onebaton.ports import Store
 from onebaton.state.journal import Entry, read, runs
 from onebaton.state.store import read_json
 from onebaton.templates import of_day, render_template
-from onebaton.views import Ending, GapRow, ReportView, StepRow
+from onebaton.views import Ending, GapRow, Initiator, ReportView, StepRow
 
 PREFIX = "reports/"
 FORMATS = ("html", "md", "json")
@@ -37,6 +37,8 @@ class KeptRow:
     began_at: float | None
     ended_at: float | None
     formats: tuple[str, ...]
+    initiator: Initiator
+    changes: tuple[str, ...]
 
 
 def key_of(run: str, form: str) -> str:
@@ -121,7 +123,10 @@ def list_reports(store: Store) -> tuple[KeptRow, ...]:
         view = load(store, run)
         is_over = view.ending != "unfinished"
         ended_at, formats = (view.ended_at, FORMATS) if is_over else (None, ())
-        rows.append(KeptRow(run, view.title, view.ending, view.began_at, ended_at, formats))
+        times = view.began_at, ended_at
+        rows.append(
+            KeptRow(run, view.title, view.ending, *times, formats, view.initiator, view.changes)
+        )
     return tuple(rows)
 
 
@@ -222,6 +227,7 @@ def from_journal(run: str, entries: Sequence[Entry]) -> ReportView:
         began_at=entries[0].at if entries else began_at,
         ended_at=entries[-1].at if entries else None,
         go_on=entries[0].text if entries else "",
+        initiator=next((entry.initiator for entry in entries if entry.initiator), Initiator()),
     )
 
 

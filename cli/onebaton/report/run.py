@@ -34,6 +34,9 @@ def describe_run(view: ReportView, *, verbose: bool) -> Parts:
 
 
 def _tabulate(view: ReportView) -> Parts:
+    if initiator := str(view.initiator):
+        yield f"run {view.run}, {initiator}"
+    yield from view.changes
     rows = []
     for row in view.steps:
         took = None if row.duration_s is None else f"{row.duration_s:.1f} s"

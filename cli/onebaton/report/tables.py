@@ -21,6 +21,7 @@ from onebaton.model.node import ClonePhase
 from onebaton.model.world import Health
 from onebaton.planner import PlanView
 from onebaton.report.assessment import describe_assessment
+from onebaton.report.history import describe_history
 from onebaton.report.kept import KeptRow
 from onebaton.report.parts import (
     Columns,
@@ -148,7 +149,8 @@ def _parts(what: Shown, *, verbose: bool) -> Parts:  # noqa: PLR0911, PLR0912 - 
         rows = [(row.package, row.before, row.now) for row in packages]
         return iter([Columns(("package", "before", "now"), rows)])
     reports = [row for row in what if isinstance(row, KeptRow)]
-    return _kept(reports) if reports else _images([row for row in what if isinstance(row, Image)])
+    images = [row for row in what if isinstance(row, Image)]
+    return describe_history(reports) if reports else _images(images)
 
 
 def _status(view: StatusView) -> Parts:
@@ -212,18 +214,6 @@ def _hosts(view: HostsView) -> Parts:
     if rows:
         yield Columns(heads, rows, right=("id", "VMs"), less=("id", "cluster", "system"))
     yield from as_lines((f"{row.name}: {row.detail}" for row in view.hosts if row.detail), "yellow")
-
-
-def _kept(reports: Sequence[KeptRow]) -> Parts:
-    rows = []
-    for row in reports:
-        began, took = None, None
-        if row.began_at is not None and row.ended_at is not None:
-            began = format_date(row.began_at)
-            took = f"{row.ended_at - row.began_at:.0f} s"
-        rows.append((row.run, began, took, row.ending, row.title, ", ".join(row.formats)))
-    heads = ("run", "began", "took", "ended", "what", "kept as")
-    yield Columns(heads, rows, right=("took",), less=("kept as", "began"))
 
 
 def _backups(backups: Sequence[BackupRow]) -> Parts:

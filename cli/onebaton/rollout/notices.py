@@ -1,6 +1,8 @@
 """Notices about a run, and the webhook that receives them."""
 
+import html
 import queue
+import re
 import threading
 import time
 from collections.abc import Callable, Collection
@@ -114,10 +116,15 @@ class Webhook:
             https.open_session() as session,
             session.post(
                 self.url.reveal(),
-                json=asdict(notice),
+                json=asdict(notice) | {"text": _for_chat(notice.text)},
                 timeout=self.timeout_s,
                 allow_redirects=False,
                 stream=True,
             ) as answer,
         ):
             return answer.status_code
+
+
+def _for_chat(text: str) -> str:
+    """Slack takes ``<…>`` for a link or a mention, and Mattermost a word that begins with @."""
+    return re.sub(r"(?<!\w)@", "@\u200b", html.escape(text, quote=False))

@@ -6,7 +6,7 @@ another one. It has to be finished or aborted before another image is rolled out
 """
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from onebaton.model.cutover import CutoverState
 from onebaton.model.finding import Finding
@@ -28,6 +28,8 @@ class RolloutRecord:
     :param strategy: a swap keeps no old generation, so it is aborted differently.
     :param lacking: the items without a fate that its first plan has shown; ``None`` if unknown.
     :param steps: the ids of the plan's steps, so that a resumed run shows the same numbers.
+    :param before: the zone's outline when the rollout began, for the report of a resumed run.
+    :param changes: how the new nodes differ from those that served then.
     """
 
     image: str
@@ -40,6 +42,8 @@ class RolloutRecord:
     lacking: tuple[str, ...] | None = None
     steps: tuple[str, ...] = ()
     revision: int = 0
+    before: dict[str, str] = field(default_factory=dict)
+    changes: tuple[str, ...] = ()
 
     @property
     def build(self) -> str:

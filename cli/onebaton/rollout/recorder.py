@@ -7,6 +7,7 @@ from onebaton.errors import InterruptedRunError, OnebatonError
 from onebaton.model.world import World
 from onebaton.ports import Clock
 from onebaton.rollout.events import Event, Observed, Paused, StepEnded
+from onebaton.rollout.outline import Outline, list_differences, outline_zone
 from onebaton.views import Ending, GapRow, ReportView, SampleRow, StageRow, StepRow
 
 
@@ -17,6 +18,8 @@ class RunRecorder:
     :ivar problem: why the run failed or was interrupted; otherwise empty.
     :ivar pause_reason: why it stopped between two stages, and the state of the zone then.
     :ivar resume_command: the command to run next; empty if there is none.
+    :ivar before: the zone when the change began; by default as it was first observed.
+    :ivar changes: those that no observation shows.
     """
 
     def __init__(self, run: str, clock: Clock) -> None:
@@ -27,6 +30,9 @@ class RunRecorder:
         self.resume_command = ""
         self.pause_reason: tuple[str, ...] = ()
         self.stages: list[StageRow] = []
+        self.before: Outline = {}
+        self.changes: Sequence[str] = ()
+        self._after: Outline = {}
         self._clock = clock
         self._began_at = clock.now()
         self._samples: list[SampleRow] = []
@@ -35,6 +41,8 @@ class RunRecorder:
         match event:
             case Observed(world):
                 self._sample(world)
+                self._after = outline_zone(world)
+                self.before = self.before or self._after
             case StepEnded(row):
                 self.steps.append(row)
             case StageRow():
@@ -69,6 +77,9 @@ class RunRecorder:
     def is_worth_keeping(self) -> bool:
         return bool(self.steps or self.stages) or self.ending != "finished"
 
+    def list_changes(self) -> tuple[str, ...]:
+        return (*list_differences(self.before, self._after), *self.changes)
+
     def view(self, title: str, gaps: Sequence[GapRow], notes: Sequence[str]) -> ReportView:
         return ReportView(
             title=title,
@@ -83,4 +94,5 @@ class RunRecorder:
             go_on=self.resume_command,
             samples=tuple(self._samples),
             stages=tuple(self.stages),
+            changes=self.list_changes(),
         )

@@ -10,13 +10,17 @@ from typing import Literal
 
 from onebaton.ports import Clock, Store
 from onebaton.state.store import read_json
+from onebaton.views import Initiator
 
 Event = Literal["begun", "started", "done", "failed", "interrupted", "stopped", "finished"]
 
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """An event of a run. ``number`` counts from 1; ``step`` is empty for the run as a whole."""
+    """An event of a run. ``number`` counts from 1; ``step`` is empty for the run as a whole.
+
+    Only a run's first entry has its ``initiator``.
+    """
 
     run: str
     number: int
@@ -24,6 +28,7 @@ class Entry:
     event: Event
     step: str = ""
     text: str = ""
+    initiator: Initiator | None = None
 
 
 class Journal:
@@ -32,7 +37,10 @@ class Journal:
     :param run: an id that sorts by time, e.g. ``20261122T141500-rollout``.
     """
 
-    def __init__(self, store: Store, clock: Clock, run: str) -> None:
+    def __init__(
+        self, store: Store, clock: Clock, run: str, initiator: Initiator | None = None
+    ) -> None:
+        self._initiator = initiator
         self._store = store
         self._clock = clock
         self.run = run
@@ -40,7 +48,8 @@ class Journal:
 
     def write(self, event: Event, *, step: str = "", text: str = "") -> Entry:
         self._number += 1
-        entry = Entry(self.run, self._number, self._clock.now(), event, step, text)
+        initiator = self._initiator if self._number == 1 else None
+        entry = Entry(self.run, self._number, self._clock.now(), event, step, text, initiator)
         key = f"journal/{self.run}/{self._number:05d}.json"
         self._store.write(key, json.dumps(asdict(entry)).encode())
         return entry

@@ -34,7 +34,10 @@ class Listener(ThreadingTCPServer):
     request_queue_size = 2 * MAX_CONNECTIONS
 
     def __init__(
-        self, place: tuple[str, int], clients: Sequence[str], pages: Mapping[str, Callable[[], Page]]
+        self,
+        place: tuple[str, int],
+        clients: Sequence[str],
+        pages: Mapping[str, Callable[[], Page]],
     ) -> None:
         self.pages, self._clients = pages, [*map(ip_network, clients)]
         self._open: list[socket.socket] = []
@@ -82,5 +85,5 @@ class _Handler(BaseHTTPRequestHandler):
     # HAProxy checks with OPTIONS by default.
     do_HEAD = do_OPTIONS = do_GET  # noqa: N815 - as inherited
 
-    def log_message(self, *_: object) -> None:  # type: ignore[override] # no argument is used
+    def log_message(self, *_: object) -> None:
         """A client must not fill the journal."""

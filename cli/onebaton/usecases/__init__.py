@@ -27,6 +27,7 @@ if TYPE_CHECKING:
         images,
         logs,
         park,
+        password,
         proposal,
         recover,
         rehearse,

@@ -5,7 +5,6 @@ from onebaton.backup.restore import restore_note
 from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError
 from onebaton.model.cutover import CutoverState
-from onebaton.util.signals import as_one_step
 from onebaton.workflows.change.change import begin_change
 from onebaton.workflows.observation import observe_once
 
@@ -25,10 +24,9 @@ def destroy_zone(context: Context) -> str:
     what = f"{names} and all that is on them" if names else "what is left of it"
     context.confirm(f"destroy zone {zone}: {what}", zone)
     with begin_change(context, "destroy") as change:
-        change.announcer.start()
         nodes = context.platform.nodes()
         context.removal.gives_up_all = not (nodes and _has_other_servers(context))
-        with as_one_step(context.reporter.warn):
+        with change.acting("destroy the nodes"):
             context.platform.apply([])
         context.mover.notes.forget()
         restore_note(context.store).forget()
@@ -38,7 +36,9 @@ def destroy_zone(context: Context) -> str:
         notes.switchover.forget()
         notes.deletion.forget()
         _forget_cut_over(context, {node.spec.address for node in nodes})
-    return f"destroyed {', '.join(node.spec.name for node in nodes) or 'what was left'}"
+        result = f"destroyed {', '.join(node.spec.name for node in nodes) or 'what was left'}"
+        change.report(f"zone {zone}: {result}")
+    return result
 
 
 def _has_other_servers(context: Context) -> bool:

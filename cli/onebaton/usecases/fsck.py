@@ -7,8 +7,7 @@ from onebaton.errors import OnebatonError, RefusedError
 from onebaton.model.node import SshTarget
 from onebaton.node.migration.repair import by_subject, subject_of
 from onebaton.util.plural import plural
-from onebaton.util.signals import as_one_step
-from onebaton.workflows.change.locking import lock_zone
+from onebaton.workflows.change.change import begin_change
 from onebaton.workflows.observation import observe
 
 #: How many findings a rollout's report names.
@@ -21,9 +20,12 @@ def check_database(context: Context, *, repair: bool) -> tuple[list[str], bool]:
     if not repair:
         left = context.repairer.check(host)
         return [*_describe(context, left)] or ["fsck finds no error"], bool(left)
-    with lock_zone(context, "fsck"), as_one_step(context.reporter.warn):
-        result = context.repairer.repair(host)
-    lines = [*(f"repaired: {line}" for line in result.done), *_describe(context, result.left)]
+    with begin_change(context, "fsck --repair") as change:
+        with change.acting("repair the findings of onedb fsck"):
+            result = context.repairer.repair(host)
+        lines = [*(f"repaired: {line}" for line in result.done), *_describe(context, result.left)]
+        repaired = f"repaired {plural(len(result.done), 'finding')} of onedb fsck"
+        change.report(f"zone {context.config.zone.name}: {repaired}", notes=lines)
     return lines or ["fsck finds no error"], bool(result.left)
 
 

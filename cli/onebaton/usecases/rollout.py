@@ -1,7 +1,5 @@
 """``rollout`` and ``continue``: bring the zone onto the configured image."""
 
-import getpass
-import socket
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
@@ -32,6 +30,7 @@ from onebaton.usecases.fsck import repair_after_migration
 from onebaton.usecases.revert import apply_revert
 from onebaton.views import ReportView
 from onebaton.workflows.change.change import Change, begin_change
+from onebaton.workflows.change.initiator import name_actor
 from onebaton.workflows.hypervisors.driver_sync import follow_up_drivers
 from onebaton.workflows.hypervisors.run import HostRun
 from onebaton.workflows.losses import suggesting_settings
@@ -48,6 +47,7 @@ from onebaton.workflows.planning.review import (
     use_plan_options,
 )
 from onebaton.workflows.planning.workloads import LastTrials
+from onebaton.workflows.rollout.changes import add_changes
 from onebaton.workflows.rollout.initial_checks import InitialChecks
 from onebaton.workflows.rollout.steps import (
     CheckCloud,
@@ -136,7 +136,7 @@ def approve_and_resume(
     context: Context, approver: str | None, *, is_reviewed: bool = False
 ) -> ReportView:
     """Approve the next stage of a waiting rollout, for the steps that were left, and resume it."""
-    name, notes = approver or f"{getpass.getuser()}@{socket.gethostname()}", context.notes
+    name, notes = approver or name_actor(), context.notes
     with context.hold_lock("continue"):
         progress = notes.stages.load()
         if progress is None or (waiting := progress.waiting) is None or not notes.rollout.load():
@@ -209,6 +209,7 @@ class Rollout:
         self._earlier = context.notes.rollout.load()
         self._record = goal_of(decision.desired, context.clock.now(), decision.world, self._earlier)
         self._record = replace(self._record, lacking=self._list_lacking(), steps=self._numbers.ids)
+        self._record = add_changes(context, decision, self._record, self._earlier)
         self._notes: list[str] = [*decision.effects, *decision.differences.follow_ups]
         self._include_earlier_runs()
         self._trials = LastTrials(context, decision.desired, change.resume_command)
@@ -218,10 +219,9 @@ class Rollout:
             change.run,
             decision.desired,
             context.config.stages,
-            context.clock,
             change.resume_command,
             context.run_hook,
-            change.announcer.send,
+            change.announcer.tell,
         )
         change.announcer.subject += f" to {image.version}"
 
@@ -266,7 +266,8 @@ class Rollout:
             inherited = read_inherited(self._context, self._decision.world, cutover)
             self._context.notes.cutover.save(replace(cutover, is_rolled=True, inherited=inherited))
         self._context.notes.rollout.save(self._record)
-        self._change.announcer.start()
+        self._change.recorder.before = self._record.before
+        self._change.announcer.start(self._record.changes)
 
     def renew_secrets(self, renewal: Plan) -> None:
         if renewal.steps:
@@ -334,6 +335,7 @@ class Rollout:
         self._hosts.require_no_failure(self._notes)
 
     def finish(self) -> ReportView:
+        self._change.recorder.changes = self._record.changes
         self._forget()
         recount_servers(self._change)
         self._notes += (

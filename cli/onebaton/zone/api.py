@@ -434,7 +434,7 @@ class OneZone:
                 details=[text],
                 resolution="Compare the user and password (zone.credentials in cluster.yaml; for "
                 "`onebaton adopt`, --user and --password-file) with /var/lib/one/.one/one_auth "
-                "on a front-end.",
+                "on a front-end. To set a new password from there: onebaton password oneadmin",
             )
         return ZoneRefusal(
             f"{endpoint} refused {method}: {text}",

@@ -129,10 +129,8 @@ def test_renewing_a_certificate(reader: Reader):
 
 def test_oneadmins_password(reader: Reader):
     estate, password = reader.estate, secrets.token_hex(12)
-    (file := estate.folder / "secrets/new_password").touch(0o600)
-    file.write_text(f"{password}\n")
-    names = name_nodes(reader) | {"secrets/oneadmin_password": "secrets/oneadmin"}
-    reader.run_block("oneuser passwd 0", names)
+    (estate.folder / "secrets/oneadmin").write_text(f"{password}\n")
+    reader.run("onebaton password oneadmin", asks=True)
     assert on_nodes(reader, "cat /var/lib/one/.one/one_auth") == {f"oneadmin:{password}\n"}
     assert estate.session == f"oneadmin:{password}"
     call(estate, "cluster.allocate", "with-the-new-password")
@@ -141,7 +139,7 @@ def test_oneadmins_password(reader: Reader):
 def test_serveradmins_password(reader: Reader):
     logins = "grep -h ^serveradmin: /var/lib/one/.one/*_auth | sort -u"
     former = on_nodes(reader, logins)
-    reader.run_block("oneuser passwd serveradmin", name_nodes(reader))
+    reader.run("onebaton password serveradmin", asks=True)
     (login,) = on_nodes(reader, logins)
     stored = hashlib.sha256(login.strip().partition(":")[2].encode()).hexdigest()
     assert login not in former

@@ -44,7 +44,10 @@ class UnattendedLab(HostedLab):
 
 
 @contextlib.contextmanager
-def unattended_zone(version: str, logs: str, size: int = 3) -> Iterator[UnattendedLab]:
+def unattended_zone(
+    version: str, logs: str, size: int = 3, more: str = ""
+) -> Iterator[UnattendedLab]:
+    """:param more: further sections of the configuration."""
     lab = UnattendedLab(ROOT / ".cache" / NAME, NAME, NET, size)
     lab.remove_hosts()
     shutil.rmtree(LOGS / logs, ignore_errors=True)
@@ -53,7 +56,7 @@ def unattended_zone(version: str, logs: str, size: int = 3) -> Iterator[Unattend
         lab.prepare(version=version, scripts=(script,))
         config = lab.folder / "cluster.yaml"
         packages = "image:\n  packages: [opennebula, opennebula-flow, opennebula-gate]\n"
-        config.write_text(config.read_text().replace("image:\n", packages))
+        config.write_text(config.read_text().replace("image:\n", packages) + more)
         try:
             lab.start_hosts()
             for host in lab.hosts:

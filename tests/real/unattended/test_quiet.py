@@ -48,7 +48,7 @@ def overloaded() -> Iterator[None]:
             one.wait()
 
 
-def test_an_idle_supervisor_costs_little(lab: UnattendedLab):
+def require_idle(lab: UnattendedLab) -> None:
     time.sleep(SETTLE_S)
     before = {address: read_processor_s(lab, address) for address in lab.running()}
     time.sleep(IDLE_S)
@@ -58,6 +58,10 @@ def test_an_idle_supervisor_costs_little(lab: UnattendedLab):
         print(f"{address}: {share:.1%} of a core, {memory_kib / 1000:.0f} MB")  # noqa: T201 - the figure
         assert share < 0.02
         assert memory_kib < 50_000
+
+
+def test_an_idle_supervisor_costs_little(lab: UnattendedLab):
+    require_idle(lab)
 
 
 def test_an_overload_is_not_taken_for_a_fault(lab: UnattendedLab):

@@ -1,5 +1,6 @@
 """The scripts of the zone's lock, on a scratch file."""
 
+import os
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -32,6 +33,15 @@ def test_of_simultaneous_writers_one_wins_and_all_learn_which(files):
     assert winner in lines
     assert files.read(HOST) == winner
     assert files.replace(HOST, winner, "{}") == "{}"
+
+
+def test_only_the_run_that_wrote_the_file_renews_its_time(files, tmp_path):
+    files.replace(HOST, "", "{}")
+    os.utime(tmp_path / "lock", (0, 0))
+    SshLockFiles(files.ssh, files.file).read(HOST)
+    assert (tmp_path / "lock").stat().st_mtime == 0
+    assert files.read(HOST) == "{}"
+    assert (tmp_path / "lock").stat().st_mtime > 0
 
 
 def test_a_damaged_file_does_not_count_as_free(files, tmp_path):

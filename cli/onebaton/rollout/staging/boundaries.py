@@ -33,7 +33,7 @@ class EndStage(StageStep):
         self.staging.hooks.run_hook("after", stage)
         self.staging.note.save(replace(progress, ended=(*progress.ended, stage)))
         self.runner.events.emit(StageRow(self.ctx.clock.now(), stage, "over", text))
-        self.staging.hooks.notify("stage", text, (), stage)
+        self.staging.hooks.notify("stage", f"has completed the stage {stage}", (text,), stage)
         return stage in self.staging.settings.hooks.after
 
 
@@ -56,6 +56,8 @@ class PauseAfterStage(StageStep):
         self.runner.events.emit(
             Paused("stopped", self.finish_command, (text, staged.describe_wait()))
         )
+        how = f"waits after the stage {self.until}, until someone runs `{self.finish_command}`"
+        self.staging.hooks.notify("waiting", how, (text, staged.describe_wait()), self.until or "")
         return NextAction.STOP
 
 

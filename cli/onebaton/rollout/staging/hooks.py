@@ -9,9 +9,8 @@ from onebaton.environment import EVERYTHING
 from onebaton.errors import (
     RefusedError,
 )
-from onebaton.ports import Clock, Reporter
+from onebaton.ports import Reporter
 from onebaton.rollout.desired import DesiredState
-from onebaton.rollout.notices import Notice, Notify
 
 
 @dataclass(slots=True)
@@ -19,19 +18,15 @@ class StageHooks:
     """Runs the operator's hooks around the stages, and notifies the webhook.
 
     :param run: the name of the run.
+    :param notify: takes the event, the end of its sentence, its details, and the stage.
     """
 
     run: str
     desired: DesiredState
     settings: StagesConfig
-    clock: Clock
     resume_command: str
     run_program: Callable[[Sequence[str], Mapping[str, str], float, str], int]
-    webhook: Notify
-
-    def notify(self, event: Event, text: str, details: Sequence[str], stage: str = "") -> None:
-        zone, now = self.desired.zone, self.clock.now()
-        self.webhook(Notice(event, zone, self.run, now, text, stage, tuple(details)))
+    notify: Callable[[Event, str, Sequence[str], str], None]
 
     def run_hook(self, moment: str, stage: Stage) -> None:
         hooks = self.settings.hooks

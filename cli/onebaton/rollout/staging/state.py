@@ -50,7 +50,7 @@ class Staging:
         left = f"left to do: {'; '.join(map(str, staged.plan.steps))}"
         details = (*why, staged.describe_wait(), left)
         self.runner.events.emit(Paused("waiting", self.approve_command, (text, *details)))
-        self.hooks.notify("waiting", text, details, stage)
+        self.hooks.notify("waiting", f"{text}: `{self.approve_command}`", details, stage)
         return NextAction.STOP
 
     def request_approval(self, stage: Stage, staged: StagedPlan) -> None:

@@ -9,6 +9,7 @@ from onebaton.context import Context
 from onebaton.errors import InterruptedRunError, OnebatonError
 from onebaton.rollout.notices import Notice, Notify
 from onebaton.rollout.recorder import RunRecorder
+from onebaton.views import Initiator
 
 #: What a command's run is called, unless that is the command's first word.
 _NAMES = {
@@ -16,8 +17,11 @@ _NAMES = {
     "destroy": "Destruction",
     "finalize": "Finalization of the cut-over",
     "hypervisors": "Upgrade of the hypervisors",
+    "fsck": "Repair of the database",
     "park": "Parking of the server {}",
+    "password": "Change of {}'s password",
     "recover": "Recovery",
+    "rehearse": "Rehearsal for the upgrade",
     "replace": "Replacement of the node {}",
     "unpark": "Unparking of the server {}",
 }
@@ -31,8 +35,14 @@ class Announcer:
     :ivar result: the details of a run that has finished.
     """
 
-    def __init__(self, context: Context, command: str, recorder: Callable[[], RunRecorder]) -> None:
-        self._context, self._recorder = context, recorder
+    def __init__(
+        self,
+        context: Context,
+        command: str,
+        initiator: Initiator,
+        recorder: Callable[[], RunRecorder],
+    ) -> None:
+        self._context, self._initiator, self._recorder = context, initiator, recorder
         word, _, node = command.partition(" ")
         self.subject = f"{_NAMES.get(word, word.capitalize()).format(node)} of zone {self._zone}"
         self.result: Sequence[str] = ()
@@ -47,13 +57,15 @@ class Announcer:
     def _webhook(self) -> Notify:
         return self._closing.enter_context(self._context.open_webhook())
 
-    def send(self, notice: Notice) -> None:
-        self._webhook(notice)
+    def tell(self, event: Event, how: str, details: Sequence[str] = (), stage: str = "") -> None:
+        """A chat shows only the text, so that is a whole sentence."""
+        run, now, text = self._recorder().run, self._context.clock.now(), f"{self.subject} {how}"
+        self._webhook(Notice(event, self._zone, run, now, text, stage, tuple(details)))
 
-    def start(self) -> None:
+    def start(self, details: Sequence[str] = ()) -> None:
         if not self._has_started:
             self._has_started = True
-            self._tell("begun", "started")
+            self.tell("begun", f"started {self._initiator}", details)
 
     @contextlib.contextmanager
     def telling_end(self) -> Iterator[None]:
@@ -67,6 +79,9 @@ class Announcer:
             except OnebatonError as error:
                 self._end("failed", f"failed: {error.message}", error.details)
                 raise
+            except Exception as error:
+                self._end("failed", f"failed: an internal error ({type(error).__name__})")
+                raise
             if self._recorder().ending == "finished":
                 self._end("finished", "finished", self.result)
             elif self._recorder().ending == "interrupted":
@@ -75,8 +90,4 @@ class Announcer:
     def _end(self, event: Event, how: str, details: Sequence[str] = ()) -> None:
         # Interrupted operations are recovered without a runner, and so without a start.
         if self._has_started or self._recorder().steps:
-            self._tell(event, how, details)
-
-    def _tell(self, event: Event, how: str, details: Sequence[str] = ()) -> None:
-        run, now, text = self._recorder().run, self._context.clock.now(), f"{self.subject} {how}"
-        self.send(Notice(event, self._zone, run, now, text, details=tuple(details)))
+            self.tell(event, how, details)

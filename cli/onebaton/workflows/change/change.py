@@ -33,9 +33,10 @@ from onebaton.rollout.steps.step import StepContext
 from onebaton.state.journal import Journal
 from onebaton.state.zone_lock import ZoneLock
 from onebaton.util import signals
-from onebaton.views import ClosingNote, GapRow, ReportView
+from onebaton.views import ClosingNote, GapRow, ReportView, StepRow
 from onebaton.workflows.change.announcer import Announcer
 from onebaton.workflows.change.deletions import DeletionWatch
+from onebaton.workflows.change.initiator import find_initiator
 from onebaton.workflows.change.locking import LockCheckingGuard, lock_zone
 from onebaton.workflows.change.state_copy import StateCopy, require_current_state
 from onebaton.workflows.forecast import Forecast, read_durations
@@ -60,14 +61,15 @@ class Change:
         self.resume_command = context.options.command_line(command)
         self.target = Target(context)
         self.run = name_run(context, command.split(maxsplit=1)[0])
-        self._journal = Journal(context.store, context.clock, self.run)
+        self._initiator = find_initiator(context)
+        self._journal = Journal(context.store, context.clock, self.run, self._initiator)
         self.numbers: StepNumbers | None = None
         #: The reports of the earlier runs of the same change.
         self.earlier: Sequence[ReportView] = ()
         self._probes: list[ServerProbe] = []
         self._is_reporting = False
         self.state_copy = StateCopy(context)
-        self.announcer = Announcer(context, command, lambda: self.recorder)
+        self.announcer = Announcer(context, command, self._initiator, lambda: self.recorder)
         self._run = context.run = Run(
             command, self.resume_command, partial(observe, context), lock.require
         )
@@ -246,6 +248,17 @@ class Change:
         ctx, lock = make_step_context(self.context), self.lock
         return replace(ctx, require_lock=lock.require, require_lock_now=lock.require_now)
 
+    @contextlib.contextmanager
+    def acting(self, what: str) -> Iterator[None]:
+        """Announce and record the only step of a change that needs no plan."""
+        clock = self.context.clock
+        began_at = clock.now()
+        self.announcer.start()
+        with self.reporting_failure(), signals.as_one_step(self.context.reporter.warn):
+            yield
+        step_id = self.command.split(maxsplit=1)[0]
+        self.recorder.steps.append(StepRow(step_id, what, began_at, clock.now() - began_at, "done"))
+
     def verify_cloud(
         self, *, strict: bool = False, retry: str = "", notes: Sequence[str] = ()
     ) -> tuple[str, ...]:
@@ -361,7 +374,8 @@ class Change:
         )
         notes = (*view.notes, *self.recovery.notes, note)
         view = replace(view, notes=notes, alert=self.alert, services=services)
-        view = replace(view, resumes=tuple(earlier.run for earlier in self.earlier))
+        resumes = tuple(earlier.run for earlier in self.earlier)
+        view = replace(view, resumes=resumes, initiator=self._initiator)
         kept.keep(self.context.store, view)
         self.recovery.forget()
         return view

@@ -1,0 +1,30 @@
+"""What a rollout changes, for the report of its last run."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from onebaton.context import Context
+from onebaton.image.catalogue import changed_packages
+from onebaton.rollout.outline import outline_zone
+from onebaton.rollout.progress import RolloutRecord
+from onebaton.workflows.planning.plan import Decision
+
+
+def add_changes(
+    context: Context, decision: Decision, record: RolloutRecord, earlier: RolloutRecord | None
+) -> RolloutRecord:
+    """A resumed run may no longer find the old nodes, so it takes the first run's findings."""
+    if earlier is not None and earlier.build == record.build and earlier.before:
+        return replace(record, before=earlier.before, changes=earlier.changes)
+    changes = (*decision.differences.changes, *_list_packages(context, decision))
+    return replace(record, before={**outline_zone(decision.world)}, changes=changes)
+
+
+def _list_packages(context: Context, decision: Decision) -> Iterator[str]:
+    leader, catalogue = decision.world.leader, context.catalogue
+    former = catalogue.by_digest(leader.node.spec.image_digest) if leader and leader.node else None
+    before = catalogue.packages(former) if former is not None else {}
+    for row in (
+        changed_packages(before, catalogue.packages(decision.desired.image)) if before else ()
+    ):
+        yield f"package {row.package}: {row.before or 'none'} → {row.now or 'none'}"
