@@ -27,7 +27,7 @@ DEMO=("${COMMON[@]}" "${CONTAINERS[@]}" packer mmdebstrap debian-archive-keyring
 # mariadb-server-core is the server without a service: the tests start it.
 TESTS=("${DEMO[@]}" "${LIBVIRT[@]}" "${DISKS[@]}" busybox-static chromium curl dpkg-dev git jq
     libvirt-daemon mariadb-client mariadb-server-core nftables python3-mysqldb qemu-system-x86 restic rsync
-    ruby-mysql2 ruby-nokogiri ruby-sqlite3 tcpdump apache2-utils docker-registry openssl prometheus)
+    ruby-mysql2 ruby-nokogiri ruby-sqlite3 tcpdump apache2-utils docker-registry openssl)
 
 log() { printf 'setup: %s\n' "$@" >&2; }
 has() { command -v "$1" >/dev/null; }
@@ -167,9 +167,21 @@ PYTHON
     has "$terraform" || install_terraform
 }
 
+# Debian's package is only unpacked, because its installation would start a server.
+install_prometheus() {
+    local prefix=$TOOLS/prometheus
+    log "unpacking Debian's prometheus into $TOOLS"
+    rm -rf "$prefix"
+    mkdir -p "$prefix" "$TOOLS/bin"
+    ! can_use_apt || apt-get update -qq
+    (cd "$prefix" && apt-get download -qq -o APT::Sandbox::User=root prometheus && dpkg -x ./*.deb .)
+    ln -sf ../prometheus/usr/bin/{prometheus,promtool} "$TOOLS/bin"
+}
+
 install_for_tests() {
     install_packages "${TESTS[@]}"
     install_terraform
+    has promtool || install_prometheus
     # Neither Debian 12 nor a wheel on PyPI contains actionlint.
     has actionlint || install_from_conda_forge actionlint actionlint ||
         log "actionlint is not on PATH: its test will be skipped"

@@ -73,7 +73,7 @@ from onebaton.state.lock import Lock, held
 from onebaton.state.secrets import resolve, withhold_secret_env
 from onebaton.state.store import DirectoryStore
 from onebaton.state.zone_lock import ZoneLock
-from onebaton.views import WorkloadsView
+from onebaton.views import Initiator, WorkloadsView
 from onebaton.zone.api import OneZone, session_of
 from onebaton.zone.probe import Probe
 from onebaton.zone.service_probe import ServiceProbe
@@ -619,6 +619,12 @@ class Context(contextlib.ExitStack):
         return list_edited_paths(inventory, self.config), inventory.unread
 
     # The operator's own systems
+
+    @cached_property
+    def initiator(self) -> Initiator:
+        from onebaton.report.initiator import find_initiator
+
+        return find_initiator(self.options.config, self.config.configuration)
 
     @cached_property
     def jobs(self) -> SshJobs:

@@ -20,7 +20,9 @@ def zone(tmp_path, monkeypatch, capsys) -> Commands:
         if name.startswith(("GITHUB_", "GITLAB_", "CI_", "BUILD_", "GIT_COMMIT")):
             monkeypatch.delenv(name)
     monkeypatch.setenv("GIT_CEILING_DIRECTORIES", str(tmp_path.parent))
-    return commands(tmp_path, running_zone(desired(3)), monkeypatch, capsys)
+    made = commands(tmp_path, running_zone(desired(3)), monkeypatch, capsys)
+    monkeypatch.delattr("onebaton.context.Context.initiator")  # the simulation's
+    return made
 
 
 def read_last(zone: Commands, *words: str) -> dict:
@@ -63,15 +65,15 @@ def test_the_commit_and_its_edits_are_named(zone: Commands, monkeypatch):
 
 def test_a_resumed_rollout_reports_the_whole_change(zone: Commands, monkeypatch):
     monkeypatch.setenv("GITLAB_USER_LOGIN", "ada")
+    changes = read_last(zone, "rollout")["changes"]
+    assert changes[:2] == ["version: 6.10.0 → 6.10.5", f"image: {OLD.short} → {NEW.short}"]
     zone.edit("kind: podman", "kind: podman\n  memory_mib: 8192")
-    zone.killed("rollout", at="after delete_server 0")
+    zone.killed("rollout", at="after delete_server 3")
     killed = read_last(zone)
     assert (killed["ending"], killed["initiator"]["actor"]) == ("unfinished", "ada")
     assert read_last(zone, "rollout")["changes"] == [
-        "version: 6.10.0 → 6.10.5",
-        f"image: {OLD.short} → {NEW.short}",
-        "servers: z-a1, z-a2, z-a3 → z-b1, z-b2, z-b3",
-        "leader: z-a1 → z-b1",
+        "servers: z-b1, z-b2, z-b3 → z-a1, z-a2, z-a3",
+        "leader: z-b1 → z-a1",
         "+ platform.memory_mib: 8192",
     ]
 

@@ -3,6 +3,7 @@
 import os
 import socket
 import sys
+import threading
 import time
 
 from onebaton.supervisor import actions, api, programs
@@ -35,11 +36,16 @@ def main() -> None:
     while True:
         settings = Settings.read()
         if settings.metrics_port and not is_serving:
-            from onebaton.supervisor import monitoring
-
-            monitoring.serve(settings, overview)
+            threading.Thread(target=_serve_metrics, args=(settings, overview), daemon=True).start()
             is_serving = True
         _supervise(settings, overview)
+
+
+def _serve_metrics(settings: Settings, overview: Overview) -> None:
+    """The loop neither waits for this import, nor ends if it fails."""
+    from onebaton.supervisor import monitoring
+
+    monitoring.serve(settings, overview)
 
 
 def _supervise(settings: Settings, overview: Overview) -> None:

@@ -2,7 +2,6 @@
 
 import json
 import sys
-import threading
 import time
 from collections.abc import Callable, Mapping
 from functools import partial
@@ -25,11 +24,10 @@ _TEXT_FORMAT = "text/plain; version=0.0.4; charset=utf-8"
 
 
 def serve(settings: Settings, overview: Overview) -> None:
-    """Start the threads. They run until the supervisor ends: a node keeps these settings."""
+    """Never returns: a node keeps these settings until it is replaced."""
     served = Certificates(settings.certificates_script)
     Loop(served.refresh, interval_s=certificates.INTERVAL_S)
-    pages = make_pages(settings, overview, served)
-    threading.Thread(target=_listen, args=(settings, pages), daemon=True).start()
+    _listen(settings, make_pages(settings, overview, served))
 
 
 def make_pages(

@@ -37,6 +37,7 @@ def destroy_zone(context: Context) -> str:
         notes.deletion.forget()
         _forget_cut_over(context, {node.spec.address for node in nodes})
         result = f"destroyed {', '.join(node.spec.name for node in nodes) or 'what was left'}"
+        change.alert = ""  # there is no zone left to observe
         change.report(f"zone {zone}: {result}")
     return result
 

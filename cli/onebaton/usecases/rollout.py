@@ -30,7 +30,6 @@ from onebaton.usecases.fsck import repair_after_migration
 from onebaton.usecases.revert import apply_revert
 from onebaton.views import ReportView
 from onebaton.workflows.change.change import Change, begin_change
-from onebaton.workflows.change.initiator import name_actor
 from onebaton.workflows.hypervisors.driver_sync import follow_up_drivers
 from onebaton.workflows.hypervisors.run import HostRun
 from onebaton.workflows.losses import suggesting_settings
@@ -136,7 +135,7 @@ def approve_and_resume(
     context: Context, approver: str | None, *, is_reviewed: bool = False
 ) -> ReportView:
     """Approve the next stage of a waiting rollout, for the steps that were left, and resume it."""
-    name, notes = approver or name_actor(), context.notes
+    name, notes = approver or context.initiator.actor, context.notes
     with context.hold_lock("continue"):
         progress = notes.stages.load()
         if progress is None or (waiting := progress.waiting) is None or not notes.rollout.load():

@@ -21,7 +21,7 @@ from onebaton.definition.records import Definition
 from onebaton.definition.settings import list_settings
 from onebaton.notes import Notes, open_notes
 from onebaton.ports import CutoverPorts
-from onebaton.views import WorkloadsView
+from onebaton.views import Initiator, WorkloadsView
 
 CONFIG = """\
 zone:
@@ -116,6 +116,8 @@ def context_class(
     }
 
     class Simulated(Context):
+        initiator = Initiator("ada")
+
         def __init__(self, *given: object) -> None:
             super().__init__(*given)
             self.__dict__.update(ports)

@@ -189,6 +189,7 @@ def test_it_holds_every_option_with_a_comment(platform):
     commented = {*(f"{password}.{name}" for name in others), "database.password", "notify.url"}
     commented |= {
         "backup",
+        "monitoring",
         "inventory",
         "configuration",
         "image.repository.login",

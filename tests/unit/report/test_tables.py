@@ -23,7 +23,15 @@ from onebaton.report.kept import FORMATS, KeptRow
 from onebaton.report.parts import Columns
 from onebaton.report.status import ClonesView, CloneView, MemberRow, NodeRow, StatusView
 from onebaton.report.wrapping import wrap
-from onebaton.views import BackupRow, ClosingNote, DetailNote, GapRow, ReportView, StepRow
+from onebaton.views import (
+    BackupRow,
+    ClosingNote,
+    DetailNote,
+    GapRow,
+    Initiator,
+    ReportView,
+    StepRow,
+)
 
 LEADER = MemberRow(
     0,
@@ -315,7 +323,8 @@ def wide_views():
     go_on = "onebaton rollout --config cluster.yaml --version 6.10.5 --until handed-over"
     run = "20261222T200517-rollout"
     yield ReportView("zone demo: rollout failed", steps, (gap,), ("a note",), run, go_on=go_on)
-    yield (KeptRow(run, "zone demo cut over to 7.0.2", "finished", 0.0, 900.0, FORMATS),)
+    how = FORMATS, Initiator("ada", "0" * 40, True), ("version: 6.10.0 → 7.0.2",) * 9
+    yield (KeptRow(run, "zone demo cut over to 7.0.2", "finished", 0.0, 900.0, *how),)
     for verdict in (Verdict.OK, Verdict.WARNING):
         seen = "demo-a1 1000 ms, demo-a2 1000 ms, demo-a3 1000 ms; heartbeats every 500 ms"
         rows = [Diagnosis(c.id, verdict, False, c.condition, seen, c.because, "-") for c in CHECKS]

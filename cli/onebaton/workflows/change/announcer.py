@@ -9,7 +9,6 @@ from onebaton.context import Context
 from onebaton.errors import InterruptedRunError, OnebatonError
 from onebaton.rollout.notices import Notice, Notify
 from onebaton.rollout.recorder import RunRecorder
-from onebaton.views import Initiator
 
 #: What a command's run is called, unless that is the command's first word.
 _NAMES = {
@@ -35,14 +34,8 @@ class Announcer:
     :ivar result: the details of a run that has finished.
     """
 
-    def __init__(
-        self,
-        context: Context,
-        command: str,
-        initiator: Initiator,
-        recorder: Callable[[], RunRecorder],
-    ) -> None:
-        self._context, self._initiator, self._recorder = context, initiator, recorder
+    def __init__(self, context: Context, command: str, recorder: Callable[[], RunRecorder]) -> None:
+        self._context, self._recorder = context, recorder
         word, _, node = command.partition(" ")
         self.subject = f"{_NAMES.get(word, word.capitalize()).format(node)} of zone {self._zone}"
         self.result: Sequence[str] = ()
@@ -65,7 +58,7 @@ class Announcer:
     def start(self, details: Sequence[str] = ()) -> None:
         if not self._has_started:
             self._has_started = True
-            self.tell("begun", f"started {self._initiator}", details)
+            self.tell("begun", f"started {self._context.initiator}", details)
 
     @contextlib.contextmanager
     def telling_end(self) -> Iterator[None]:

@@ -36,7 +36,6 @@ from onebaton.util import signals
 from onebaton.views import ClosingNote, GapRow, ReportView, StepRow
 from onebaton.workflows.change.announcer import Announcer
 from onebaton.workflows.change.deletions import DeletionWatch
-from onebaton.workflows.change.initiator import find_initiator
 from onebaton.workflows.change.locking import LockCheckingGuard, lock_zone
 from onebaton.workflows.change.state_copy import StateCopy, require_current_state
 from onebaton.workflows.forecast import Forecast, read_durations
@@ -61,15 +60,14 @@ class Change:
         self.resume_command = context.options.command_line(command)
         self.target = Target(context)
         self.run = name_run(context, command.split(maxsplit=1)[0])
-        self._initiator = find_initiator(context)
-        self._journal = Journal(context.store, context.clock, self.run, self._initiator)
+        self._journal = Journal(context.store, context.clock, self.run, context.initiator)
         self.numbers: StepNumbers | None = None
         #: The reports of the earlier runs of the same change.
         self.earlier: Sequence[ReportView] = ()
         self._probes: list[ServerProbe] = []
         self._is_reporting = False
         self.state_copy = StateCopy(context)
-        self.announcer = Announcer(context, command, self._initiator, lambda: self.recorder)
+        self.announcer = Announcer(context, command, lambda: self.recorder)
         self._run = context.run = Run(
             command, self.resume_command, partial(observe, context), lock.require
         )
@@ -375,7 +373,7 @@ class Change:
         notes = (*view.notes, *self.recovery.notes, note)
         view = replace(view, notes=notes, alert=self.alert, services=services)
         resumes = tuple(earlier.run for earlier in self.earlier)
-        view = replace(view, resumes=resumes, initiator=self._initiator)
+        view = replace(view, resumes=resumes, initiator=self.context.initiator)
         kept.keep(self.context.store, view)
         self.recovery.forget()
         return view

@@ -7,7 +7,7 @@ import socket
 from pathlib import Path
 
 from onebaton.config.checkout import Checkout
-from onebaton.context import Context
+from onebaton.config.overlay import OverlayConfig
 from onebaton.errors import OnebatonError, hide_url_passwords
 from onebaton.image.lock import locate_lock
 from onebaton.views import Initiator
@@ -19,9 +19,8 @@ _JOBS = ("CI_JOB_URL", "BUILD_URL")
 _GITHUB_JOB = "{GITHUB_SERVER_URL}/{GITHUB_REPOSITORY}/actions/runs/{GITHUB_RUN_ID}"
 
 
-def find_initiator(context: Context) -> Initiator:
+def find_initiator(config: Path, section: OverlayConfig | None) -> Initiator:
     commit, is_modified, job = _read_first(*_COMMITS), False, _read_first(*_JOBS)
-    config, section = context.options.config, context.config.configuration
     # A zone need not be kept in git.
     with contextlib.suppress(OnebatonError):
         checkout = Checkout.around(config)
@@ -29,10 +28,10 @@ def find_initiator(context: Context) -> Initiator:
         commit, is_modified = checkout.read_commit(), checkout.has_changes(paths)
     with contextlib.suppress(KeyError):
         job = _GITHUB_JOB.format_map(os.environ)
-    return Initiator(name_actor(), commit, is_modified, hide_url_passwords(job))
+    return Initiator(_name_actor(), commit, is_modified, hide_url_passwords(job))
 
 
-def name_actor() -> str:
+def _name_actor() -> str:
     if actor := _read_first(*_ACTORS):
         return actor
     return f"{_read_first('SUDO_USER') or getpass.getuser()}@{socket.gethostname()}"
