@@ -142,7 +142,7 @@ def test_oneflow_is_not_restarted_while_it_works(zone: Commands, use):
     assert zone.run("password", "serveradmin", "--yes", "--interrupt-operations") == 0, zone.err
 
 
-@pytest.mark.parametrize("password", ["two words", "a\x07bell", "ü" * 129])
+@pytest.mark.parametrize("password", ["two words", "a\x07bell", "ü", "a" * 257])
 def test_an_invalid_password_changes_nothing(zone: Commands, use, password: str):
     logins = use(FakeLogins())
     choose(zone, password)

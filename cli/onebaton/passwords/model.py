@@ -1,6 +1,7 @@
 """The logins of a zone's two built-in users, as one server has them."""
 
 import hashlib
+import re
 from dataclasses import dataclass, field
 from typing import Literal
 
@@ -15,7 +16,7 @@ USERS: dict[UserName, tuple[int, str]] = {
 }
 #: The beginning of the login token that the servers use while oneadmin's password changes.
 TOKEN_PREFIX = "onebaton-password-change-"  # noqa: S105 - the rest is random
-MAX_BYTES = 256
+MAX_LENGTH = 256
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,11 +38,10 @@ def digest_of(password: Secret) -> str:
 
 
 def require_valid(password: Secret) -> None:
-    """Refuse what ``oned`` refuses, and what XML-RPC cannot carry."""
-    text = password.reveal()
-    if " " in text or not text.isprintable() or len(text.encode()) > MAX_BYTES:
+    """``oned`` refuses spaces. Without a locale, its Ruby tools cannot read other than ASCII."""
+    if not re.fullmatch(f"[!-~]{{1,{MAX_LENGTH}}}", password.reveal()):
         raise ConfigError(
-            "zone.credentials.password is no valid password for OpenNebula",
-            resolution=f"Choose one of up to {MAX_BYTES} bytes, without spaces or control "
-            "characters. Nothing was changed.",
+            "zone.credentials.password is no valid password for oneadmin",
+            resolution=f"Choose up to {MAX_LENGTH} letters, digits and punctuation marks of ASCII, "
+            "without spaces. Nothing was changed.",
         )

@@ -131,7 +131,7 @@ def list_oneadmin_steps(
 
 @dataclass(frozen=True, slots=True)
 class SetServicePassword(_PasswordStep):
-    """The leader comes last. So if this is interrupted, the services that run still work."""
+    """The leader comes first. If this is interrupted, its services work, until a failover."""
 
     may_interrupt: bool
 
@@ -152,7 +152,7 @@ class SetServicePassword(_PasswordStep):
 
         if not self.may_interrupt:
             ctx.wait_for("OneFlow to finish its work", poll, timeout_s=SERVICES_S, interval_s=2)
-        for member in reversed(world.leader_first):
+        for member in world.leader_first:
             ctx.reporter.progress(f"changing the password on {member.host.name}")
             self.logins.write_service_logins(
                 member.host, self.account.name, self.password, is_leader=member is leader

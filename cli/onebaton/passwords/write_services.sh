@@ -10,7 +10,8 @@ IFS= read -r password
 trap '' HUP PIPE
 if [ "$is_leader" = 1 ]; then
   # Only the owner of a pipe can open it as /dev/stdin.
-  as_driver sh -c 'cat | oneuser passwd 1 /dev/stdin --read-file --sha256' <<< "$password" >&2
+  as_driver LC_ALL=C.UTF-8 sh -c 'cat | oneuser passwd 1 /dev/stdin --read-file --sha256' \
+    <<< "$password" >&2
 fi
 for file in /var/lib/one/.one/*_auth; do
   [[ $(< "$file") != "$user":* ]] || replace_file "$file" "$user:$password"

@@ -59,7 +59,7 @@ def renames(lab) -> Renames:
 
 def choose_password(lab: OperatorsLab) -> tuple[str, str]:
     """The former one, and the new one, which has what shells, SQL and XML would interpret."""
-    file, password = lab.folder / "oneadmin_password", secrets.token_hex(8) + "'\"$x\\&<:ü"
+    file, password = lab.folder / "oneadmin_password", secrets.token_hex(8) + "'\"$x\\&<:"
     former = file.read_text().strip()
     file.write_text(f"{password}\n")
     return former, password
@@ -105,6 +105,11 @@ def require_services(lab: OperatorsLab) -> None:
     login = secrets.token_hex(4), secrets.token_hex(8)
     user = lab.call(lab.vip, "one.user.allocate", *login, "", [0])
     vm = lab.call(lab.vip, "one.vm.allocate", "CPU=1\nMEMORY=64", True, session=":".join(login))
+    # A deployment would add this.
+    body = f"REPLACE(body, '<TEMPLATE>', '<TEMPLATE><CREATED_BY>{user}</CREATED_BY>')"
+    statement = f"UPDATE vm_pool SET body = {body} WHERE oid = {vm}"  # noqa: S608 - numbers
+    (oneadmin,) = read_files(lab, "one_auth")
+    lab.call(lab.vip, "one.system.sql", statement, False, session=oneadmin)
     began = fromstring(lab.call(lab.vip, "one.vm.info", vm)).findtext("STIME")
     key = fromstring(lab.call(lab.vip, "one.user.info", user, True)).findtext(".//TOKEN_PASSWORD")
     cipher = ciphers.Cipher(ciphers.algorithms.AES(key[:32].encode()), ciphers.modes.CBC(bytes(16)))
@@ -153,7 +158,7 @@ def test_no_log_continues_a_backup_with_another_password(lab: OperatorsLab):
     assert back_up() > first
 
 
-@pytest.mark.parametrize("after_s", [0.0, 0.15])
+@pytest.mark.parametrize("after_s", [0.0, 0.05])
 def test_oneadmin_is_killed_at_each_step(lab: OperatorsLab, renames: Renames, after_s: float):
     """After each kill in the middle of a step, the leader crashes too."""
     former, password = choose_password(lab)
