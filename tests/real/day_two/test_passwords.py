@@ -48,6 +48,7 @@ def lab(tmp_path_factory) -> Iterator[OperatorsLab]:
     place = tmp_path_factory.mktemp("backups")
     more = f"backup: {{repository: {place}, password: {{file: ssh_key.pub}}}}\n"
     with unattended_zone(RELEASE, f"test_passwords-{RELEASE}", more=more) as made:
+        (made.folder / "state/backup.json").unlink(missing_ok=True)
         made.call(made.vip, "one.user.allocate", *LOGIN, "", [0])
         yield OperatorsLab(made.folder, made.name, made.net)
 
@@ -144,7 +145,7 @@ def test_a_change_needs_no_election(lab: OperatorsLab, renames: Renames, user: s
         assert not arguments.holding(secret)
         assert secret not in lab.sh(lab.leader(), "cat /var/log/one/*.log; journalctl --quiet")
         kept = (file for file in lab.folder.glob("state/[jr]*/**/*") if file.is_file())
-        assert not any(secret in file.read_text() for file in kept)
+        assert not any(secret.encode() in file.read_bytes() for file in kept)
 
 
 def test_no_log_continues_a_backup_with_another_password(lab: OperatorsLab):
