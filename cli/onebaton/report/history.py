@@ -21,4 +21,4 @@ def describe_history(reports: Sequence[KeptRow]) -> Parts:
         yield "  " + ", ".join(filter(None, (f"{row.run} {ending}", str(row.initiator))))
         yield from (f"  {line}" for line in row.changes[:SHOWN_CHANGES])
         if more := len(row.changes[SHOWN_CHANGES:]):
-            yield f"  and {plural(more, 'more change')}: onebaton report {row.run} --verbose"
+            yield f"  and {plural(more, 'more change')}: onebaton report {row.run}"
