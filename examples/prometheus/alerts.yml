@@ -67,12 +67,12 @@ groups:
 
       - alert: OnebatonZoneDegraded
         expr: |
-          min by (one_zone) (onebaton_peer_up) == 0
-          or max by (one_zone) (onebaton_raft_servers) % 2 == 0
+          sum by (one_zone) (onebaton_server_healthy) < 3
+          and max by (one_zone) (onebaton_raft_servers) > 1
         for: 4h
         labels: {severity: warning}
         annotations:
-          summary: "Zone {{ $labels.one_zone }} has been a server short for four hours."
+          summary: "Zone {{ $labels.one_zone }} has had fewer than three servers for four hours."
           runbook_url: docs/emergencies.md#other-symptoms
 
       - alert: OnebatonFailover

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 
 import pytest
 from tests.fakes.desired import desired
@@ -59,6 +60,7 @@ def test_the_commit_and_its_edits_are_named(zone: Commands, monkeypatch):
     zone.edit("zone:", "# edited\nzone:")
     assert read_last(zone, "unpark", "z-a3")["initiator"]["is_modified"]
     assert zone.run("report list") == 0
+    assert re.search(r"-park finished after \d+\.\d s, by grace@", zone.out)
     assert "  parked: none → z-a3\n" in zone.out
     assert " with uncommitted changes\n  parked: z-a3 → none" in zone.out
 

@@ -86,6 +86,7 @@ CASES = {
     "certificate": (scrape(certificate_expiry_timestamp_seconds=1e6), 1, ["CertificateExpiring"]),
     "parked": (scrape({TWO: PARKED}, down=(TWO,)), 60, []),
     "parked for long": (scrape({TWO: PARKED}, down=(TWO,)), 242, ["ZoneDegraded"]),
+    "waiting for an approval": (scrape(raft_servers=6), 242, []),
     "a swap": (scrape({TWO: None}, down=(TWO,), change_in_progress=1), 20, []),
     "a cut": (scrape({ONE: PARKED, TWO: BEHIND}, down=(ONE,), change_in_progress=1), 20, []),
 }

@@ -3,7 +3,8 @@
 from collections.abc import Sequence
 
 from onebaton.report.kept import KeptRow
-from onebaton.report.parts import Line, Parts, format_date, format_duration
+from onebaton.report.parts import Line, Parts, format_date
+from onebaton.templates import seconds
 from onebaton.util.plural import plural
 
 SHOWN_CHANGES = 8
@@ -16,7 +17,7 @@ def describe_history(reports: Sequence[KeptRow]) -> Parts:
         began = "" if row.began_at is None else f"{format_date(row.began_at)}  "
         ending: str = row.ending
         if row.began_at is not None and row.ended_at is not None:
-            ending += f" after {format_duration(row.ended_at - row.began_at)}"
+            ending += f" after {seconds(row.ended_at - row.began_at)}"
         yield Line(f"{began}{row.title}", "bold" if row.ending == "finished" else "bold red")
         yield "  " + ", ".join(filter(None, (f"{row.run} {ending}", str(row.initiator))))
         yield from (f"  {line}" for line in row.changes[:SHOWN_CHANGES])

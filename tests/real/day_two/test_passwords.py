@@ -48,7 +48,6 @@ def lab(tmp_path_factory) -> Iterator[OperatorsLab]:
     place = tmp_path_factory.mktemp("backups")
     more = f"backup: {{repository: {place}, password: {{file: ssh_key.pub}}}}\n"
     with unattended_zone(RELEASE, f"test_passwords-{RELEASE}", more=more) as made:
-        (made.folder / "state/backup.json").unlink(missing_ok=True)
         made.call(made.vip, "one.user.allocate", *LOGIN, "", [0])
         yield OperatorsLab(made.folder, made.name, made.net)
 

@@ -52,6 +52,8 @@ def unattended_zone(
     lab.remove_hosts()
     shutil.rmtree(LOGS / logs, ignore_errors=True)
     with lab_of(NAME, NAME, NET, version=version, bakes=(), keep=2):
+        for note in lab.folder.glob("state/*.json"):
+            note.unlink()  # of an earlier run's zone
         (script := lab.folder / "listen.sh").write_text(LISTEN)
         lab.prepare(version=version, scripts=(script,))
         config = lab.folder / "cluster.yaml"

@@ -20,7 +20,6 @@ _NAMES = {
     "park": "Parking of the server {}",
     "password": "Change of {}'s password",
     "recover": "Recovery",
-    "rehearse": "Rehearsal for the upgrade",
     "replace": "Replacement of the node {}",
     "unpark": "Unparking of the server {}",
 }
