@@ -1,6 +1,7 @@
 """Every command that changes the zone tells the webhook of its start and its end."""
 
 import contextlib
+from types import SimpleNamespace
 
 import pytest
 from tests.fakes.desired import desired
@@ -10,6 +11,7 @@ from tests.fakes.simulated.cutover import NEXT
 from tests.fakes.simulated.tool import running_zone
 from tests.simulation.test_plans import carry_out, rehearse
 
+from onebaton.context import Context
 from onebaton.errors import StepFailedError
 
 
@@ -63,6 +65,19 @@ def test_a_rollback_is_told_as_one(zone: Commands, notices, is_revert):
     assert take(notices) == both("Rollback of zone z to 6.10.0")
     assert zone.run("abort", "--yes") == 0, zone.err
     assert take(notices) == both("Abort of the rollout of zone z")
+
+
+def test_a_change_without_a_plan_is_told_and_reported(zone: Commands, notices, monkeypatch):
+    result = SimpleNamespace(done=["Image 7 has 1 user"], left=[])
+    monkeypatch.setattr(Context, "repairer", SimpleNamespace(repair=lambda _host: result))
+    assert zone.run("fsck", "--repair") == 0, zone.err
+    assert take(notices) == both("Repair of the database of zone z")
+    zone.cluster.guarded = False
+    assert zone.run("destroy", "--yes") == 0, zone.err
+    assert take(notices) == both("Destruction of zone z")
+    assert zone.run("report list") == 0
+    assert "zone z: repaired 1 finding of onedb fsck" in zone.out
+    assert "zone z: destroyed z-a1, z-a2, z-a3" in zone.out
 
 
 def test_a_rollout_that_waits_says_for_what(zone: Commands, notices):

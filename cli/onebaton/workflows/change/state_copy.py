@@ -44,7 +44,7 @@ _EARLY_NOTES = (
 _CHANGING = (
     *("rollout", "continue", "abort", "rehearse", "rollback", "finalize", "replace", "park"),
     *("unpark", "switchover", "recover", "hypervisors upgrade", "bootstrap", "restore"),
-    "password",
+    *("password", "fsck --repair"),
 )
 #: These commands always compare the numbers; the reading ones only without any image in the state.
 _DECIDING = (*_CHANGING, "plan", "drift", "fsck", "verify")
