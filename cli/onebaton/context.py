@@ -159,7 +159,7 @@ class Context(contextlib.ExitStack):
         return self.read_secret(self.config.zone.credentials.password, "zone.credentials.password")
 
     def log_in(self, password: Secret) -> None:
-        """Observe the zone with this password or token from now on."""
+        """Make ``api``, and each API that is opened later, use this password or token."""
         self.password = password
         self.api = self.open_api(API_TIMEOUT_S)
 

@@ -120,11 +120,11 @@ class Definitions(NodeSources):
         self._save([*others, replace(record, instance=node.instance)])
 
     def find_overlay(self, host: SshTarget, /) -> Overlay | None:
-        record = next((one for one in self.load() if one.describes(host)), None)
+        record = self._find_record(host)
         return self._read_overlay(record.overlay) if record else None
 
     def find_image(self, host: SshTarget, /) -> Image | None:
-        record = next((one for one in self.load() if one.describes(host)), None)
+        record = self._find_record(host)
         return Catalogue(self.store).by_digest(record.image_digest) if record else None
 
     def list_provided(self) -> Collection[str]:
@@ -136,6 +136,9 @@ class Definitions(NodeSources):
             return super().reveal(name)
         key, is_whole = f"configuration.secrets.{name}", name in section.secret_files
         return self.read_secret(section.secrets[name], key, is_whole).reveal()
+
+    def _find_record(self, host: SshTarget) -> NodeRecord | None:
+        return next((one for one in self.load() if one.describes(host)), None)
 
     def _make_record(
         self, spec: NodeSpec, settings: tuple[str, ...], overlay: str | None

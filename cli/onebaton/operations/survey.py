@@ -25,11 +25,11 @@ from onebaton.operations.origins import History
 from onebaton.operations.service_rules import PENDING, SCALING, find_shrinking
 from onebaton.util.lists import group_rows, grouped
 from onebaton.zone.api import NO_EXISTS, OneZone, vm_state
+from onebaton.zone.pools import SERVICE_TYPE
 
 TIMEOUT_S = 120.0
 #: How many records before a leader change are searched for VMs that were starting.
 RECENT_RECORDS = 5000
-_SERVICE_TYPE = 100
 #: The states in which a VM keeps its domain, on the same host.
 _WITH_DOMAIN = ("RUNNING", "HOTPLUG", "DISK_SNAPSHOT", "DISK_SNAPSHOT_DELETE", "BACKUP")
 #: The states of a VM that has been terminated.
@@ -149,7 +149,7 @@ class Survey:
         if "service" not in rows:
             return
         members = grouped((service, int(vm)) for vm, service in rows.get("member", ()))
-        for document in self.read("documentpool.info", -2, -1, -1, _SERVICE_TYPE):
+        for document in self.read("documentpool.info", -2, -1, -1, SERVICE_TYPE):
             if (parsed := objects.parse_service(document)) is not None:
                 service, listed = parsed
                 living = members.get(str(service.id), ())

@@ -14,11 +14,11 @@ from onebaton.operations.objects import parse_service
 from onebaton.operations.service_rules import is_stable
 from onebaton.passwords.model import TOKEN_PREFIX, Account, digest_of
 from onebaton.zone.api import AUTHENTICATION, OneZone
+from onebaton.zone.pools import SERVICE_TYPE
 
 #: How long the hooks that are running get to end, before their manager is restarted.
 HOOKS_S = 120
 SCRIPT_TIMEOUT_S = HOOKS_S + 180.0
-_SERVICE_TYPE = 100
 
 
 @dataclass(frozen=True)
@@ -88,7 +88,7 @@ class Logins(NodeAdapter):
 
     def list_changing_services(self, endpoint: str) -> list[str]:
         """Those of OneFlow's services that it is working on."""
-        listing = ("documentpool.info", -2, -1, -1, _SERVICE_TYPE)
+        listing = ("documentpool.info", -2, -1, -1, SERVICE_TYPE)
         parsed = filter(None, map(parse_service, self.open_api(None).read_xml(endpoint, *listing)))
         return [
             str(service)

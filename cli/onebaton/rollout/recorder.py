@@ -77,9 +77,6 @@ class RunRecorder:
     def is_worth_keeping(self) -> bool:
         return bool(self.steps or self.stages) or self.ending != "finished"
 
-    def list_changes(self) -> tuple[str, ...]:
-        return (*list_differences(self.before, self._after), *self.changes)
-
     def view(self, title: str, gaps: Sequence[GapRow], notes: Sequence[str]) -> ReportView:
         return ReportView(
             title=title,
@@ -94,5 +91,5 @@ class RunRecorder:
             go_on=self.resume_command,
             samples=tuple(self._samples),
             stages=tuple(self.stages),
-            changes=self.list_changes(),
+            changes=(*list_differences(self.before, self._after), *self.changes),
         )

@@ -8,7 +8,9 @@ from onebaton.model.survey import Pool
 from onebaton.zone.answer_xml import stream_objects
 from onebaton.zone.api import PAGE, OneZone
 
-_ALL_USERS, _NOT_DONE, _SERVICE_TYPE = -2, -1, 100
+_ALL_USERS, _NOT_DONE = -2, -1
+#: The type of the documents that are OneFlow's services.
+SERVICE_TYPE = 100
 #: The method that lists each pool, and the tag of its objects; then the method's last parameters.
 _UNPAGED = {
     "host": ("hostpool.info", "HOST"),
@@ -19,7 +21,7 @@ _UNPAGED = {
 _PAGED = {
     "network": ("vnpool.info", "VNET", ()),
     "VM": ("vmpool.infoextended", "VM", (_NOT_DONE,)),
-    "service": ("documentpool.info", "DOCUMENT", (_SERVICE_TYPE,)),
+    "service": ("documentpool.info", "DOCUMENT", (SERVICE_TYPE,)),
 }
 
 

@@ -23,8 +23,7 @@ def add_changes(
 def _list_packages(context: Context, decision: Decision) -> Iterator[str]:
     leader, catalogue = decision.world.leader, context.catalogue
     former = catalogue.by_digest(leader.node.spec.image_digest) if leader and leader.node else None
-    before = catalogue.packages(former) if former is not None else {}
-    for row in (
-        changed_packages(before, catalogue.packages(decision.desired.image)) if before else ()
-    ):
+    if former is None or not (before := catalogue.packages(former)):
+        return
+    for row in changed_packages(before, catalogue.packages(decision.desired.image)):
         yield f"package {row.package}: {row.before or 'none'} → {row.now or 'none'}"
