@@ -11,8 +11,6 @@ if TYPE_CHECKING:
     from onebaton.config.schema import Cut, Stage
 
 DEFAULT_CONFIG = Path("cluster.yaml")
-#: The newest release of OpenNebula that onebaton knows. ``init`` needs no network to name it.
-NEWEST_RELEASE = "7.4.0"
 #: File in the local directory that holds the zone's machines as last observed.
 MACHINES = "machines.json"
 #: The shared options that each command on a zone takes, besides ``--config``, ``--state``,

@@ -12,7 +12,6 @@ from onebaton.cutover.step import CutOver
 from onebaton.model.fields import NOT_IN_JSON
 from onebaton.model.finding import refuse_if_any
 from onebaton.model.world import World
-from onebaton.model.zone import version_key
 from onebaton.rollout.desired import CutoverOptions, DesiredState, MethodName
 from onebaton.rollout.gates import require_gates, same_schema_only
 from onebaton.rollout.observed import served_cutover
@@ -28,6 +27,7 @@ from onebaton.rollout.plan import (
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.hand_over import HandOver
 from onebaton.rollout.steps.retire import Swap
+from onebaton.series.versions import version_key
 
 LOGIN_WARNING = "users of the web interface have to log in again after the leader has changed"
 

@@ -10,14 +10,17 @@ from onebaton.cloud.removed import Origins
 from onebaton.errors import OnebatonError, UnavailableError
 from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
-from onebaton.model.survey import CloudSurvey, Pool
+from onebaton.model.survey import CloudSurvey
 from onebaton.model.world import Member, World
 from onebaton.rollout.steps.step import StepContext
+from onebaton.series.faults import Pool
 
 _TAGS = {
     "host": "HOST",
     "datastore": "DATASTORE",
     "network": "VNET",
+    "image": "IMAGE",
+    "VM template": "VMTEMPLATE",
     "VM": "VM",
     "user": "USER",
     "group": "GROUP",

@@ -1,6 +1,6 @@
 """Rows of OpenNebula's database, written by their bodies."""
 
-from onebaton.rollback.rows import Row
+from onebaton.series.downgrade.rows import Row
 
 
 def row(table: str, body: str, oid: int = 7, **columns: object) -> Row:

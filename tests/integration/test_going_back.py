@@ -6,9 +6,9 @@ from tests.integration.frontend_lab import found_zone, front_ends
 
 from onebaton.config.schema import DatabaseConfig
 from onebaton.node.migration.new_nodes import NewNodes
+from onebaton.rollback.chain import Chain
 from onebaton.rollback.databases.adapter import SshReversal
 from onebaton.rollback.databases.machines import Machines
-from onebaton.rollback.downgrade.chain import Chain
 
 pytestmark = pytest.mark.integration
 

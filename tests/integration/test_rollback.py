@@ -18,10 +18,10 @@ from onebaton.model.zone import Server
 from onebaton.node.database.mariadb import NodeDatabase
 from onebaton.node.migration.new_nodes import NewNodes
 from onebaton.node.raft import raft_log
+from onebaton.rollback.chain import Chain
 from onebaton.rollback.databases import conversion
 from onebaton.rollback.databases.adapter import SshReversal
 from onebaton.rollback.databases.machines import Machines
-from onebaton.rollback.downgrade.chain import Chain
 from onebaton.rollback.model import Sides
 
 pytestmark = pytest.mark.integration

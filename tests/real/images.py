@@ -53,6 +53,11 @@ CEPH_HYPERVISOR = Role(
 FILE_HYPERVISOR = Role(
     "file-hypervisor", (*HYPERVISOR.packages, "jq", "libnbd-bin"), HYPERVISOR.scripts
 )
+TPM_HYPERVISOR = Role(
+    "tpm-hypervisor",
+    (*FILE_HYPERVISOR.packages, "swtpm-tools", "tpm2-tools", "libtss2-tcti-swtpm0"),
+    (*HYPERVISOR.scripts, SCRIPTS / "configure_tpm.sh"),
+)
 STORAGE = Role(
     "storage",
     (
@@ -79,9 +84,10 @@ def build_image(role: Role, packages: Packages) -> str:
     """Return the name of a role's image, and build it unless it is cached."""
     base = PodmanBuild("mmdebstrap:bookworm", PODMAN, ROOT / ".cache", ListReporter())
     scripts = [file.read_text() for file in (SCRIPTS / "install_packages.sh", *role.scripts)]
-    variables = installation(role.packages, packages, FIRST)
-    inputs = repr((base.reference, scripts, variables, packages.release(FIRST)))
-    repository = f"localhost/onebaton-real-{role.name}"
+    variables = installation(role.packages, packages, packages.first)
+    inputs = repr((base.reference, scripts, variables, packages.release(packages.first)))
+    suffix = "" if packages.first == FIRST else f"-{packages.first}"
+    repository = f"localhost/onebaton-real-{role.name}{suffix}"
     image = f"{repository}:{hashlib.sha256(inputs.encode()).hexdigest()[:12]}"
     listed = ["images", "--format", "{{.Repository}}:{{.Tag}}", repository]
     cached = PODMAN.run(listed, timeout_s=60).stdout.split()

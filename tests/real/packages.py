@@ -21,6 +21,8 @@ from onebaton.image.repository import Package, read_index
 #: The zone is built with the first, rolled to the second if it exists, and cut over to the third.
 #: ``SINGLE_FROM`` names an older first release, for ``test_single.py`` alone.
 FIRST, PATCH, LATEST = os.environ.get("SINGLE_FROM", "6.10.0"), "6.10.5", "7.4.0"
+#: The tests in ``next_series`` upgrade to it.
+NEXT = "7.5.80"
 FRONT_END_PACKAGES = ("opennebula", "opennebula-flow", "opennebula-gate", "opennebula-fireedge")
 HYPERVISOR_PACKAGES = ("opennebula-common", "opennebula-rubygems", "opennebula-node-kvm")
 
@@ -44,9 +46,11 @@ class Packages:
     """The repositories of all releases.
 
     :param location: an absolute path, or a URL without a final slash.
+    :param first: the release of the hand-built machines.
     """
 
     location: str
+    first: str = FIRST
 
     @property
     def is_remote(self) -> bool:

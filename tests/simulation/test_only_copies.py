@@ -21,9 +21,9 @@ from onebaton.localfiles.mover import Mover
 from onebaton.localfiles.removal import RemovalGuard
 from onebaton.localfiles.usage import Usage
 from onebaton.model.facts import ConfigChange
-from onebaton.node.oned_conf import ConfigSyntaxError
 from onebaton.rollout.steps.files import FileHandOver
 from onebaton.usecases import destroy
+from onebaton.util.oned_syntax import ConfigSyntaxError
 
 
 @pytest.fixture

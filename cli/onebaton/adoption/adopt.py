@@ -35,10 +35,11 @@ from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
-from onebaton.model.zone import version_key
 from onebaton.node.access.names import ServerNames
 from onebaton.node.access.ssh import Ssh
 from onebaton.ports import Reporter
+from onebaton.series.catalogue import series_of
+from onebaton.series.versions import version_key
 from onebaton.state.secrets import resolve
 from onebaton.util.plural import plural
 from onebaton.zone.api import OneZone, session_of
@@ -127,7 +128,7 @@ def adopt_zone(
         baked = fetch_baked(ssh, found.hosts, found.inventory.items, entries, directory)
     write_new(out, draft.text, force=force)
     module = write_module(out.with_name("module")) if platform == "module" else None
-    is_new_series = version_key(draft.version)[:2] != version_key(installed)[:2]
+    is_new_series = series_of(draft.version) != series_of(installed)
     needs_rehearsal = is_new_series or len(found.zone.servers) == 1
     return Adopted(draft, module, directory, baked, needs_rehearsal, software, unequal)
 

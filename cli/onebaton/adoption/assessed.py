@@ -30,15 +30,16 @@ from onebaton.config.distributions import (
     named_by_repository,
     system_of_repository,
 )
-from onebaton.config.release_urls import VENDOR, is_series, series_of
+from onebaton.config.release_urls import VENDOR, is_series
 from onebaton.config.repository import RepositoryConfig, is_public_key
 from onebaton.config.starter import Choices, choose_repository, write_new
 from onebaton.errors import ConfigError, RefusedError, UnavailableError, UsageError, writing
 from onebaton.image.releases import find_newest
 from onebaton.image.repository import LoginError, public_url, with_login
 from onebaton.model.node import SshTarget
-from onebaton.model.zone import version_key
 from onebaton.node.access.ssh import Ssh
+from onebaton.series.catalogue import series_of
+from onebaton.series.versions import version_key
 
 #: Below the working directory. It keeps the image's record, so that a second run bakes nothing.
 DIRECTORY = Path(".onebaton/assess")

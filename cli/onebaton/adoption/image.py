@@ -12,7 +12,6 @@ from onebaton.adoption.document import Draft
 from onebaton.adoption.foreign import ForeignMachine, Repository
 from onebaton.adoption.software import IMPLIED_PACKAGES
 from onebaton.config.distributions import (
-    CURRENT_RELEASE,
     Distribution,
     baseline,
     choose_for_release,
@@ -22,7 +21,7 @@ from onebaton.config.distributions import (
     replace_system,
 )
 from onebaton.config.packages import describe_removal, is_removed, with_successors
-from onebaton.config.release_urls import is_series, list_release_urls, series_of, split_url
+from onebaton.config.release_urls import is_series, list_release_urls, split_url
 from onebaton.config.repository import RepositoryConfig
 from onebaton.config.starter import KEY_LINE, name_base, vendors_repository
 from onebaton.config.types import SecretSource
@@ -31,6 +30,7 @@ from onebaton.image.releases import explain_missing, list_releases, read_release
 from onebaton.image.repository import LoginError, split_login, with_login
 from onebaton.model.secret import Secret
 from onebaton.ports import Reporter
+from onebaton.series.catalogue import newest_release, series_of
 from onebaton.state.secrets import resolve
 
 LOGIN_FILE = "repository_login"
@@ -67,7 +67,7 @@ def draft_image(draft: Draft, machine: ForeignMachine, target: Target) -> None:
     source = choose_source(machine.repositories, machine.version)
     version = target.version or machine.version
     if target.version is None and choose_for_release(version) is None:
-        version = CURRENT_RELEASE
+        version = newest_release()
         draft.guess(
             "image.version",
             f"the current release. The old servers run {machine.version}, which supports none of "

@@ -15,7 +15,7 @@ from onebaton.adoption.scan import Scan
 from onebaton.adoption.services import list_unit_files
 from onebaton.adoption.software import Software
 from onebaton.config.inventory import Fate, can_move, is_below
-from onebaton.config.packages import REMOVED_PORTS, describe_removal, is_removed
+from onebaton.config.packages import describe_removal, is_removed, list_removed_ports
 from onebaton.configuration.carried import debian_path
 from onebaton.util.lists import grouped, name_some
 
@@ -127,7 +127,7 @@ class Forecast:
         if need.kind == "password":
             doubt = "each new node gives oned a random password, unless database.password is set"
             return replace(dropped, id=PASSWORD_ITEM, doubt=doubt)
-        package = REMOVED_PORTS.get(need.name, "") if need.kind == "port" else need.package
+        package = list_removed_ports().get(need.name, "") if need.kind == "port" else need.package
         if is_removed(package, self.version):
             remedy = "Point a proxy at FireEdge's port 2616, which serves the consoles too"
             return replace(dropped, doubt=f"{describe_removal(package)}. {remedy}")

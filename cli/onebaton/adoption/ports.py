@@ -4,7 +4,8 @@ from collections.abc import Iterator
 
 from onebaton.adoption.survey import ForeignZone
 from onebaton.config.packages import is_removed, with_successors
-from onebaton.model.zone import GRPC_PORT, supports_grpc
+from onebaton.model.zone import GRPC_PORT
+from onebaton.series.catalogue import supports_grpc
 
 FIREEDGE_PORT = 2616
 

@@ -26,7 +26,7 @@ from onebaton.model.node import SshTarget
 from onebaton.model.references import Reference
 from onebaton.model.secret import Secret
 from onebaton.model.topology import REMOTE, explain_topology
-from onebaton.model.zone import OLDEST_RELEASE, SOLO_ID, RaftState, Server, Zone, version_key
+from onebaton.model.zone import SOLO_ID, RaftState, Server, Zone
 from onebaton.node.access.answers import query_each
 from onebaton.node.access.names import resolve_locally
 from onebaton.node.access.script_errors import CORRUPT, explain_failure, read_error
@@ -34,6 +34,8 @@ from onebaton.node.access.ssh import Ssh
 from onebaton.node.inspection.facts import facts_script, parse_facts
 from onebaton.ports import Reporter, ZoneApi
 from onebaton.rollout.gates import bound_finding
+from onebaton.series.catalogue import oldest_series
+from onebaton.series.versions import version_key
 
 
 def endpoint_of(text: str) -> str:
@@ -161,7 +163,7 @@ def read_zone_machines(access: Access, api: ZoneApi, ssh: Ssh, reporter: Reporte
     read = [host for host in hosts if host.name in machines]
     host = next((host for host in read if leader and host.name == leader.name), read[0])
     for name, machine in machines.items():
-        if machine.version and version_key(machine.version) < version_key(OLDEST_RELEASE):
+        if machine.version and version_key(machine.version) < version_key(oldest_series()):
             _refuse(too_old(name, machine.version))
     return ZoneMachines(zone, leader, machines, unread, host)
 

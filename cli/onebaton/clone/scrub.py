@@ -33,6 +33,7 @@ from onebaton.model.zone import Server
 from onebaton.node.database import object_xml
 from onebaton.node.database.mariadb import Database, Session, identifiers, literal, sql
 from onebaton.node.database.object_xml import Element, New, edited, elements, selector
+from onebaton.series.catalogue import list_series
 
 #: Computes a new body from an object's id and its body.
 Body = Callable[[int, bytes], bytes]
@@ -142,7 +143,7 @@ FLOW_TYPES = (100, 101)
 _ONEKS_SPEC = "ONEAPP_ONEKS_CLUSTER_SPEC"
 
 #: Raft's log repeats everything that was written, secrets too; ``oned`` starts a new one.
-EMPTIED_TABLES = ("logdb", "hook_log")
+EMPTIED_TABLES = ("logdb", "hook_log", *(name for one in list_series() for name in one.key_tables))
 #: Columns that name drivers of virtual machines.
 DRIVEN = (("vm_pool", "body"), ("vm_pool", "short_body"), ("history", "body"))
 #: Finds these drivers in SQL: within CDATA as ``oned`` writes them, or without, as ``onedb`` does.

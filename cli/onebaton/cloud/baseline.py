@@ -4,10 +4,10 @@ from collections.abc import Collection
 from dataclasses import dataclass, replace
 
 from onebaton.cloud.sites import port_of
-from onebaton.model.survey import is_older_series
 from onebaton.model.world import World
-from onebaton.model.zone import GRPC_PORT, supports_grpc
+from onebaton.model.zone import GRPC_PORT
 from onebaton.ports import Store
+from onebaton.series.catalogue import is_older_series, supports_grpc
 from onebaton.state.store import Note
 
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Literal, NamedTuple
 
-from onebaton.config.packages import REMOVED_PORTS
+from onebaton.config.packages import describe_removal, list_removed_ports
 from onebaton.errors import StepFailedError
 from onebaton.model.finding import Finding
 from onebaton.model.zone import GRPC_PORT
@@ -107,10 +107,12 @@ _MESSAGES = {
     "checks": ("{node} cannot be checked", "Check its ssh, its database and its mounts."),
     "": ("{node} lacks {name}", "Name it in inventory.carried."),
 }
-_FOR_SUNSTONE = "OpenNebula 7.0 has no Ruby Sunstone: point its proxy at FireEdge's port 2616."
 #: These items have a cause of their own.
 _REMEDIES = {
-    **{f"reference:port:{port}": _FOR_SUNSTONE for port in REMOVED_PORTS},
+    **{
+        f"reference:port:{port}": f"{describe_removal(package)}: point its proxy at that port."
+        for port, package in list_removed_ports().items()
+    },
     f"raft-port:{GRPC_PORT}": f"{_MESSAGES['raft-port'][1]} Also check GRPC_PORT and "
     "GRPC_LISTEN_ADDRESS in oned.conf, and move any other service that listens there.",
 }

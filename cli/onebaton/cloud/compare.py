@@ -35,9 +35,9 @@ from onebaton.config.inventory import is_accepted
 from onebaton.errors import DeadlineError, OnebatonError, RefusedError, StepFailedError
 from onebaton.model.finding import Finding, Verdict
 from onebaton.model.node import SshTarget
-from onebaton.model.survey import CloudSurvey, Logins, Pool
+from onebaton.model.survey import CloudSurvey, Logins
 from onebaton.model.world import Member, World
-from onebaton.model.zone import GRPC_PORT, supports_grpc
+from onebaton.model.zone import GRPC_PORT
 from onebaton.node.access.reachability import OPEN, knock
 from onebaton.node.inspection.listening import (
     EVERYWHERE,
@@ -47,6 +47,8 @@ from onebaton.node.inspection.listening import (
 )
 from onebaton.ports import Clock
 from onebaton.rollout.steps.step import StepContext, inventory_sources, leader_of
+from onebaton.series.catalogue import supports_grpc
+from onebaton.series.faults import Pool
 from onebaton.util.lists import name_some
 from onebaton.util.plural import plural
 from onebaton.zone.api import OneZone

@@ -21,9 +21,8 @@ from onebaton.model.facts import PremigrationStage
 from onebaton.model.finding import Finding
 from onebaton.model.losses import offer_losses
 from onebaton.model.node import SshTarget
-from onebaton.model.survey import CloudSurvey, Logins, Pool
+from onebaton.model.survey import CloudSurvey, Logins
 from onebaton.model.world import Member, World
-from onebaton.model.zone import version_key
 from onebaton.ports import Clock
 from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.observed import served_cutover, stage_of
@@ -32,6 +31,8 @@ from onebaton.rollout.situation import Situation
 from onebaton.rollout.stages import StagedPlan
 from onebaton.rollout.steps.provision import Destroy, Provision, Seed
 from onebaton.rollout.steps.step import StepContext, inventory_sources, leader_of
+from onebaton.series.faults import Pool
+from onebaton.series.versions import version_key
 from onebaton.state.store import Note
 from onebaton.views import StepRow
 

@@ -8,7 +8,7 @@ require 'open3'
 require 'rexml/document'
 
 DRIVERS, DRIVER, HOST, ADDRESS = ARGV
-AGENT = '/var/tmp/one_db'.freeze
+AGENT = File.read("#{DRIVERS}/im/#{DRIVER}.d/monitord-client.rb")[/^DB_PATH *= *'(.+)'/, 1]
 require "#{DRIVERS}/im/lib/monitord_client"
 
 command = File.read("/proc/#{File.read("#{AGENT}/.monitor_client.pid").to_i}/cmdline").split("\0")

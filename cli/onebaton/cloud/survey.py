@@ -15,9 +15,9 @@ from onebaton.model.survey import (
     HostMemory,
     HostSoftware,
     Logins,
-    is_older_series,
 )
 from onebaton.model.world import Member
+from onebaton.series.catalogue import is_older_series
 from onebaton.zone.answer_xml import parse_answer
 from onebaton.zone.api import OneZone
 from onebaton.zone.datastores import find_container_obstacles

@@ -18,7 +18,7 @@ from onebaton.commands.framework import (
     pending_if,
     print_lines,
 )
-from onebaton.options import DEFAULT_CONFIG, NEWEST_RELEASE, Options
+from onebaton.options import DEFAULT_CONFIG, Options
 from onebaton.report.console import show, to_json
 
 app = new_app()
@@ -46,6 +46,15 @@ def version() -> None:
     print_lines([f"onebaton {__version__}"])
 
 
+def _newest_by_default(text: str) -> object:
+    def find() -> str:
+        from onebaton.series.catalogue import newest_release
+
+        return newest_release()
+
+    return Option(help=text, default_factory=find, show_default="the newest supported series")
+
+
 @app.command()
 def init(
     *,
@@ -60,9 +69,7 @@ def init(
         ),
     ] = None,
     name: Annotated[str, Option(help="The zone's name.")] = "lab",
-    version: Annotated[
-        str, Option(help="Release to bake, or a series for its newest.")
-    ] = NEWEST_RELEASE,
+    version: Annotated[str, _newest_by_default("Release to bake, or a series for its newest.")],
     repository: Annotated[
         str | None, Option(help="URL or local directory of the packages; by default the vendor's.")
     ] = None,
@@ -114,9 +121,7 @@ def assess(
     ssh_user: SshUser = "root",
     ssh_port: SshPort = 22,
     ssh_key: SshKey = DEFAULT_KEY,
-    version: Annotated[
-        str, Option(help="Release to assess: 7.4.0, or 7.4 for its newest.")
-    ] = NEWEST_RELEASE,
+    version: Annotated[str, _newest_by_default("Release to assess: 7.4.0, or 7.4 for its newest.")],
     repository: Annotated[
         str | None,
         Option(help="URL or local directory of its packages. Default: that of the servers."),

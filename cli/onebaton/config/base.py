@@ -7,9 +7,9 @@ another system.
 from collections.abc import Callable
 
 from onebaton.config.distributions import Distribution, baseline, choose_for_release
-from onebaton.config.release_urls import series_of
 from onebaton.config.schema import ClusterConfig
 from onebaton.errors import ConfigError
+from onebaton.series.catalogue import series_of
 
 
 def check_base(config: ClusterConfig, warn: Callable[[str], None]) -> Distribution:

@@ -6,11 +6,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache
 
-from onebaton.model.zone import version_key
+from onebaton.series.catalogue import is_older_series, list_series, series_of
+from onebaton.series.versions import version_key
 from onebaton.templates import part
 
-#: The newest release of OpenNebula that onebaton knows.
-CURRENT_RELEASE = "7.4.0"
 #: Prefix of a base that is bootstrapped from the distribution's packages.
 SCHEME = "mmdebstrap:"
 #: The end of a repository's URL in the vendor's layout.
@@ -25,10 +24,8 @@ class Distribution:
     suite: str
     aliases: Sequence[str]
     repository: str
-    first_release: str
     tested: bool
     source_ami: Mapping[str, str]
-    last_release: str | None = None
     interpreters: Mapping[str, str] = field(default_factory=dict)
     mirrors: Sequence[str] = ()
     keyring: str = ""
@@ -42,14 +39,32 @@ class Distribution:
         return f"{SCHEME}{self.suite}"
 
     @property
+    def _supporting(self) -> list[str]:
+        """The releases from which on a list of systems has this one, the oldest first."""
+        name, version = self.repository.lower().split("/")
+        listed = (entry for series in list_series() for entry in series.systems.items())
+        return [release for release, systems in listed if systems.supports(name, version)]
+
+    @property
+    def first_release(self) -> str:
+        return self._supporting[0].removesuffix(".0")
+
+    @property
+    def _last_series(self) -> str:
+        """Empty if the newest series supports it: a series without a file probably does too."""
+        last = series_of(self._supporting[-1])
+        return "" if last == list_series()[-1].name else last
+
+    @property
     def releases(self) -> str:
-        last = f"to {self.last_release}" if self.last_release else "and later"
+        last = f"to {self._last_series}" if self._last_series else "and later"
         return f"{self.first_release} {last}"
 
     def supports(self, version: str) -> bool:
         """Whether the vendor supports this release of OpenNebula on it, or one of a series."""
-        wanted, last = version_key(version), _series(self.last_release or version)
-        return version_key(self.first_release)[: len(wanted)] <= wanted and wanted[:2] <= last
+        wanted = version_key(version)
+        has_begun = version_key(self.first_release)[: len(wanted)] <= wanted
+        return has_begun and not is_older_series(self._last_series, version)
 
 
 @cache
@@ -66,7 +81,7 @@ def baseline() -> Distribution:
 def list_for_release(version: str) -> list[Distribution]:
     """The tested systems that support a release, the newest first."""
     fit = (known for known in distributions() if known.tested and known.supports(version))
-    return sorted(fit, key=lambda known: _series(known.first_release), reverse=True)
+    return sorted(fit, key=lambda known: version_key(known.first_release), reverse=True)
 
 
 def choose_for_release(version: str) -> Distribution | None:
@@ -98,7 +113,3 @@ def replace_system(url: str, directory: str) -> str | None:
     """The URL of the same repository for another system; ``None`` if this one names no system."""
     changed, count = _SYSTEM_IN_URL.subn(directory, url)
     return changed if count else None
-
-
-def _series(version: str) -> tuple[int, ...]:
-    return tuple(map(int, re.findall(r"\d+", version)[:2]))

@@ -2,30 +2,33 @@
 
 from collections.abc import Iterable
 
-from onebaton.model.zone import version_key
+from onebaton.series.catalogue import list_crossed, list_series
 
 WEB_PACKAGES = frozenset({"opennebula-fireedge", "opennebula-sunstone"})
-#: The series that removed each package, and the package that replaces it.
-_REMOVED = {
-    "opennebula-sunstone": ("7.0", "opennebula-fireedge"),
-    "opennebula-provision": ("7.0", ""),
-    "opennebula-provision-data": ("7.0", ""),
-}
-#: The default ports of their services: Sunstone and its noVNC proxy.
-REMOVED_PORTS = dict.fromkeys(("9869", "29876"), "opennebula-sunstone")
+
+
+def list_removed_ports() -> dict[str, str]:
+    """The default ports of the removed packages' services, each with its package."""
+    return {port: name for one in list_series() for port, name in one.removed_ports.items()}
+
+
+def _list_successors(version: str) -> dict[str, str]:
+    crossed = list_crossed("", version)
+    return {name: other for one in crossed for name, other in one.removed_packages.items()}
 
 
 def is_removed(name: str, version: str) -> bool:
-    return name in _REMOVED and version_key(version) >= version_key(_REMOVED[name][0])
+    return name in _list_successors(version)
 
 
 def describe_removal(name: str) -> str:
-    series, successor = _REMOVED[name]
+    series = next(one for one in list_series() if name in one.removed_packages)
+    successor = series.removed_packages[name]
     instead = f"{successor} replaces it" if successor else "no package replaces it"
-    return f"OpenNebula {series} and later lack {name}; {instead}"
+    return f"OpenNebula {series.name} and later lack {name}; {instead}"
 
 
 def with_successors(names: Iterable[str], version: str) -> list[str]:
     """The packages of a release that take the place of these."""
-    current = (_REMOVED[name][1] if is_removed(name, version) else name for name in names)
-    return [*dict.fromkeys(filter(None, current))]
+    successors = _list_successors(version)
+    return [*dict.fromkeys(filter(None, (successors.get(name, name) for name in names)))]

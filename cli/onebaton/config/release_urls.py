@@ -5,13 +5,11 @@ The directory of a series, such as ``7.4``, holds only its newest release.
 
 import re
 
+from onebaton.series.catalogue import series_of
+
 VENDOR = "https://downloads.opennebula.io/repo"
 #: A host's address follows two slashes, and Ubuntu's versions begin with two digits.
 _LAYOUT = re.compile(r"(.*[^/])/(\d\.\d+(?:\.\d+)*)(/.*|)")
-
-
-def series_of(version: str) -> str:
-    return ".".join(version.split(".")[:2])
 
 
 def is_series(version: str) -> bool:

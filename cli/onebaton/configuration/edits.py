@@ -31,6 +31,7 @@ from onebaton.node.access.archives import TIMEOUT_S, read_archive
 from onebaton.node.access.ssh import Ssh
 from onebaton.node.adapter import NodeAdapter
 from onebaton.node.files import File, Files, pack_files, read_files
+from onebaton.util import oned_syntax
 from onebaton.util.lists import name_some
 
 #: On a server: a directory for each set of saved files.
@@ -54,7 +55,7 @@ def has_edits_of(name: str, original: File | None, edited: File, other: File | N
     try:
         texts = [oned_conf.without(text, "HOSTNAME") for text in texts]
         merged = carry_over(*texts, file=name)
-    except oned_conf.ConfigSyntaxError:
+    except oned_syntax.ConfigSyntaxError:
         return False
     return not merged.conflicts and merged.text == texts[-1]
 

@@ -19,9 +19,10 @@ from onebaton.configuration.settings.three_way import carry_over
 from onebaton.configuration.web_views import place_in
 from onebaton.errors import RefusedError
 from onebaton.model.facts import ConfigChange
-from onebaton.model.zone import version_key
 from onebaton.node import oned_conf
 from onebaton.node.files import File, Files
+from onebaton.series.versions import version_key
+from onebaton.util import oned_syntax
 
 #: ``onecfg``'s list of files. An image's archive has it only if the image has migrators too.
 FILE_LIST = "usr/share/one/onecfg/etc/files.yaml"
@@ -166,10 +167,10 @@ def _unite_lists(name: str, own: File, fresh: File) -> File:
 
 
 def _move_policies(original: File, present: File, rank: File) -> File:
-    names = {entry.name for entry in oned_conf.parse(rank.text, file=RANK)} - {"LOG"}
+    names = {entry.name for entry in oned_syntax.parse(rank.text, file=RANK)} - {"LOG"}
 
     def shared(file: File) -> str:
-        statements = oned_conf.parse(file.text, file=SCHEDULER)
+        statements = oned_syntax.parse(file.text, file=SCHEDULER)
         return "\n".join(file.text[s.start : s.end] for s in statements if s.name in names)
 
     merged = carry_over(shared(original), shared(present), rank.text, file=RANK)

@@ -26,6 +26,7 @@ from onebaton.node.access.ssh import SHORT_TIMEOUT_S
 from onebaton.node.database.mariadb import NodeDatabase, literal
 from onebaton.node.files import File, read_files
 from onebaton.supervisor.settings import Settings
+from onebaton.util import oned_syntax
 
 
 @dataclass(frozen=True)
@@ -111,7 +112,7 @@ class NodeSetup(NodeChanges):
     def check_syntax(self, host: SshTarget) -> None:
         for name, file in self.read_named([host], STATEMENT_FILES).items():
             if not file.link:
-                oned_conf.parse(file.text, file=f"/{name} on {host.name}")
+                oned_syntax.parse(file.text, file=f"/{name} on {host.name}")
 
     def _with_inherited(self, host: SshTarget, present: str, former: str, basis: str) -> str:
         """The node's ``oned.conf``, with the changes that it has inherited since it was written."""

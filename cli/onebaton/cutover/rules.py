@@ -29,7 +29,6 @@ from onebaton.model.cutover import CutoverState
 from onebaton.model.facts import PremigrationStage, describe_bound
 from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.model.node import NodeSpec
-from onebaton.model.zone import OLDEST_RELEASE, version_key
 from onebaton.rollout.desired import MethodName
 from onebaton.rollout.federation_gates import refuse_shared_changes
 from onebaton.rollout.gates import (
@@ -45,6 +44,8 @@ from onebaton.rollout.observed import stage_of
 from onebaton.rollout.plan import Choice, Rule, destroy_blocking, provision, seed, source_name
 from onebaton.rollout.seeds import estimate_seed_s, find_log_window, is_seeded
 from onebaton.rollout.situation import Situation
+from onebaton.series.catalogue import oldest_series
+from onebaton.series.versions import version_key
 from onebaton.views import RehearsalView
 
 _UNITS = ((86400.0, "days"), (3600.0, "hours"), (60.0, "minutes"))
@@ -99,7 +100,7 @@ def not_newer(situation: Situation) -> Iterator[Finding]:
 
 def not_too_old(situation: Situation) -> Iterator[Finding]:
     for member in situation.old:
-        if member.version and version_key(member.version) < version_key(OLDEST_RELEASE):
+        if member.version and version_key(member.version) < version_key(oldest_series()):
             yield too_old(member.server.name, member.version)
 
 
@@ -107,8 +108,8 @@ def too_old(name: str, version: str) -> Finding:
     return Finding(
         "release-too-old",
         f"{name} runs OpenNebula {version}",
-        f"the public packages have no migrators for databases before {OLDEST_RELEASE}",
-        f"Upgrade it to {OLDEST_RELEASE} or later by the vendor's procedure first.",
+        f"the public packages have no migrators for databases before {oldest_series()}",
+        f"Upgrade it to {oldest_series()} or later by the vendor's procedure first.",
     )
 
 

@@ -12,7 +12,8 @@ from onebaton.model.cutover import CutoverRecord, CutoverState
 from onebaton.model.federation import MASTER_ID, Peer
 from onebaton.model.node import SshTarget
 from onebaton.model.world import Member
-from onebaton.model.zone import Server, Zone, supports_grpc
+from onebaton.model.zone import Server, Zone
+from onebaton.series.catalogue import supports_grpc
 
 _CHANGED = "the zone's server list was changed through the master meanwhile"
 _REPLAN_REMEDY = "Run the same command again to plan from the current state."

@@ -68,6 +68,7 @@ class CloudInputs:
     accepted: tuple[str, ...] = ()
     is_federated: bool = False
     has_containers: bool = False
+    is_clone: bool = False
 
     @property
     def machines(self) -> dict[str, Examination]:
@@ -126,6 +127,7 @@ class DoctorInputs:
             accepted=(*desired.cut.accepted.items, *self.dropped),
             is_federated=desired.role != "standalone",
             has_containers=self.placement.has_containers,
+            is_clone=desired.is_clone,
         )
 
     @property

@@ -17,13 +17,14 @@ from onebaton.model.image import UNKNOWN_SCHEMA, short_name
 from onebaton.model.node import Node, NodeState
 from onebaton.model.survey import CloudSurvey
 from onebaton.model.world import Health, Member, World
-from onebaton.model.zone import RaftStatus, Vip, version_key
+from onebaton.model.zone import RaftStatus, Vip
 from onebaton.node.inspection.facts import Configurations, NodeConfiguration
 from onebaton.ports import Platform, ZoneApi
 from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.observed import parked
 from onebaton.rollout.progress import PendingChanges, find_unmasked_kept
 from onebaton.rollout.situation import Situation
+from onebaton.series.versions import version_key
 from onebaton.util.plural import plural
 
 #: Place, expected, found and remedy, as in :class:`Drift`.

@@ -1,4 +1,4 @@
-"""The doctor's check of the target release's known faults."""
+"""The doctor's checks of what is known of the target release."""
 
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
@@ -6,12 +6,22 @@ from dataclasses import replace
 from onebaton.config.inventory import is_accepted
 from onebaton.health.check import CloudInputs, cloud_check, seen
 from onebaton.health.fault_search import Impact, Matches
-from onebaton.health.faults import Fault
 from onebaton.model.finding import Finding, Verdict
+from onebaton.model.unknown_series import check_series
+from onebaton.series.catalogue import series_of
+from onebaton.series.faults import Fault
 from onebaton.util.lists import name_some
 from onebaton.util.plural import plural
 
 _READ_AGAIN = "Check that the leader answers `onevnet list` and `onevm list`, then check again."
+
+
+@cloud_check("series-known", because="a new series may need steps that onebaton does not take")
+def series_known(case: CloudInputs) -> Iterator[Finding]:
+    """Onebaton knows the series of the target release."""
+    for found in check_series(case.target):
+        yield replace(found, verdict=Verdict.WARNING) if case.is_clone else found
+    yield seen(f"OpenNebula {series_of(case.target)}")
 
 
 @cloud_check(
@@ -62,6 +72,9 @@ def judge_faults(
 def _describe_affected(impact: Impact, target: str) -> Finding:
     fault = impact.fault
     evidence = "affects " + "; ".join(map(_name_objects, impact.affected))
+    if unlisted := impact.affected[0].selector.unlisted:
+        values = sorted({value for matches in impact.affected for value in matches.values})
+        evidence += f"; {plural(len(values), unlisted.noun)}: {name_some(values)}"
     if impact.unknown is not None:
         evidence += f"; perhaps more, because {impact.unknown.reason}"
     remedy = fault.remedy

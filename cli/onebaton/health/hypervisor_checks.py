@@ -18,12 +18,18 @@ from onebaton.health.check import (
     unknown,
     warning,
 )
-from onebaton.health.compatibility import find_removed, find_systems, numbers_of
 from onebaton.health.evidence import abridge, list_values
 from onebaton.model.facts import Unknown
 from onebaton.model.finding import Finding, Verdict
-from onebaton.model.survey import CloudSurvey, HostSoftware, is_older_series
+from onebaton.model.survey import CloudSurvey, HostSoftware
 from onebaton.model.world import World
+from onebaton.series.catalogue import (
+    find_moved_drivers,
+    find_removed,
+    find_systems,
+    is_older_series,
+)
+from onebaton.series.versions import numbers_of
 from onebaton.util.lists import grouped
 from onebaton.util.plural import plural
 
@@ -187,12 +193,6 @@ def _judge_drivers(
         else:
             accept = f"or accept that they stop working: `onebaton rollout --accept-loss {item}`"
             yield blocker(what, evidence, f"{remedy}; {accept}", loss=item)
-    if find_systems(target) is None:
-        yield warning(
-            f"it is unknown which drivers OpenNebula {target} removed",
-            "onebaton has no data on that release",
-            "Read its compatibility guide.",
-        )
     yield seen(f"{len(survey.users)} hosts, datastores and networks use no removed driver")
 
 
@@ -259,14 +259,16 @@ def _judge_packages(survey: CloudSurvey, target: str) -> Iterator[Finding]:
             restart = " and `systemctl restart libvirtd` (or virtqemud)"
         if is_front_end:
             caution = " A rollback needs its front-end packages: wait until `onebaton finalize`."
-        yield warning(
-            f"{package} {problem}",
-            f"on {abridge(names)}",
-            f"{'Run `onebaton hypervisors upgrade`. Or as' if version else 'As'} root on each, "
-            f"before `onehost sync`: point OpenNebula's repository in {directory} "
+        by_hand = (
+            f"root on each, before `onehost sync`: point OpenNebula's repository in {directory} "
             f"at {target}, then run `{upgrade if version else install} {package}`{restart}."
-            + caution,
         )
+        remedy = (
+            f"Run `onebaton hypervisors upgrade`. Or as {by_hand}" if version else f"As {by_hand}"
+        )
+        if version and find_moved_drivers(version, target):
+            remedy = "Run `onebaton hypervisors upgrade`, which keeps the present drivers working."
+        yield warning(f"{package} {problem}", f"on {abridge(names)}", remedy + caution)
     if current:
         yield seen("; ".join(current))
 

@@ -30,11 +30,11 @@ from onebaton.model.finding import Finding, Verdict
 from onebaton.model.node import NodeState
 from onebaton.model.topology import explain_topology
 from onebaton.model.world import Health
-from onebaton.model.zone import supports_grpc
 from onebaton.rollout import gates
 from onebaton.rollout.federation_gates import check_zones
 from onebaton.rollout.seeds import estimate_seed_s
 from onebaton.rollout.situation import Situation
+from onebaton.series.catalogue import supports_grpc
 from onebaton.util.lists import name_some
 from onebaton.util.plural import plural
 

@@ -1,9 +1,17 @@
 # shellcheck shell=sh
 # Runs on a hypervisor as oneadmin. Prints one line: "machine", the address of this login, the host
-# name, the release of the drivers, whether a reboot is due, and the software, separated by "|".
+# name, the release of the drivers, whether a reboot is due, whether keep_former.sh has finished, and
+# the software, separated by "|".
 : "${drivers:?}"
 
 address=$(echo "$SSH_CONNECTION" | cut -d ' ' -f 3)
+# After the drivers' directory has moved, those count from which an agent is still running.
+running=$(pgrep -a -u "$(id -u)" -f '/monitord-client[.]rb ' |
+  sed -n -E 's,^[0-9]+ [^ ]*ruby[^ ]* (/[^ ]+)/im/(kvm|qemu|lxc)[.]d/monitord-client[.]rb .*,\1,p' |
+  while read -r place; do [ "$(realpath -m "$place")" = "$(realpath -m "$drivers")" ] || echo "$place"; done | head -n 1)
+drivers=${running:-$drivers}
+keeps=no
+[ ! -e /etc/tmpfiles.d/onebaton-former-drivers.conf ] || keeps=yes
 release=$(tail -n 1 "$drivers/VERSION" 2>/dev/null | tr -c -d '[:alnum:].-')
 reboot=no
 [ ! -e /run/reboot-required ] || reboot=yes
@@ -18,4 +26,4 @@ exec 2>&1
 # shellcheck disable=SC3046,SC3051 # replaced by that file before it is sent
 source ../cloud/host_software.sh
 ) || { echo "$software"; exit 1; }
-echo "machine|$address|$(uname -n)|$release|$reboot|$(echo "$software" | tail -n 1)"
+echo "machine|$address|$(uname -n)|$release|$reboot|$keeps|$(echo "$software" | tail -n 1)"

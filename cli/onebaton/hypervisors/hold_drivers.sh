@@ -13,6 +13,11 @@ if [ -e $link ] && [ "$(readlink $link)" != $held/rsync ]; then
 fi
 install -d -m 0755 $held
 install -d -o oneadmin $held/drivers
+# If the new release has moved the directory, it looks for these drivers there.
+if [ ! -e "$drivers/VERSION" ]; then
+  install -d -o oneadmin -g oneadmin "$drivers"
+  runuser -u oneadmin -- /usr/bin/rsync -aL /var/lib/one/remotes/ "$drivers/" </dev/null
+fi
 {
   echo '#!/bin/bash'
   printf 'drivers=%q held=%q release=%q\n' "${drivers%/}" $held "$(< /var/lib/one/remotes/VERSION)"

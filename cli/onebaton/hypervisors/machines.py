@@ -28,6 +28,7 @@ from onebaton.model.world import Member
 from onebaton.node.access.script_errors import read_error
 from onebaton.node.access.ssh import Ssh
 from onebaton.process import Completed
+from onebaton.series.model import MovedDrivers
 
 QUERY_S = 180.0
 #: For the copy of the drivers to one host, and again for the restart of its agent.
@@ -36,7 +37,7 @@ DRIVERS_S = 120
 FREE_MIB = 1024
 #: How many lines of a package manager's output are shown.
 SHOWN_LINES = 12
-_MACHINE = re.compile(r"machine\|([\w.:%-]+)\|([^|]*)\|([\w.-]*)\|(yes|no)\|(.*)")
+_MACHINE = re.compile(r"machine\|([\w.:%-]+)\|([^|]*)\|([\w.-]*)\|(yes|no)\|(yes|no)\|(.*)")
 _LOOPBACK = re.compile(r"127\..*|::1")
 #: What apt prints while all goes well, and about the consequences of an error.
 _ROUTINE = re.compile(
@@ -137,8 +138,26 @@ class SshHostMachines(HostMachines):
         script = shell.script("hypervisors/start_domains.sh", names="\n".join(names))
         self._run(machine, script, "starting the front-ends")
 
-    def hold_drivers(self, leader: Member, machine: Machine) -> None:
-        directory = self._locate_drivers(leader)[1]
+    def keep_former_drivers(
+        self, leader: Member, machine: Machine, move: MovedDrivers, *, is_installed: bool
+    ) -> None:
+        script = shell.script(
+            "hypervisors/keep_former.sh",
+            former=move.former,
+            directory=move.directory,
+            helpers=" ".join(move.helpers),
+            present=self._locate_drivers(leader)[1],
+            is_installed="yes" if is_installed else "",
+        )
+        self._run(machine, script, "keeping the former drivers working")
+
+    def release_former_drivers(self, leader: Member, machine: Machine) -> None:
+        release, directory = self._locate_drivers(leader)
+        script = shell.script("hypervisors/release_former.sh", drivers=directory, release=release)
+        self._run(machine, script, "removing the rules for the former drivers")
+
+    def hold_drivers(self, leader: Member, machine: Machine, move: MovedDrivers | None) -> None:
+        directory = move.directory if move else self._locate_drivers(leader)[1]
         script = shell.script("hypervisors/hold_drivers.sh", drivers=directory)
         self._run(machine, script, "protecting the drivers")
 
@@ -214,11 +233,12 @@ class SshHostMachines(HostMachines):
 def parse_machine(host: Host, leader: str, status: int, line: str) -> Machine | Unknown:
     """Read the answer of ``examine.sh``; ``leader`` is the address of the machine that asked."""
     found = _MACHINE.fullmatch(line)
-    software = parse_software(status, found[5] if found else line)
+    software = parse_software(status, found[6] if found else line)
     if found is None or isinstance(software, Unknown):
         return software if isinstance(software, Unknown) else Unknown(line)
     address = leader if _LOOPBACK.fullmatch(found[1]) else found[1]
-    return Machine(SshTarget(host.name, address), software, found[3], found[2], found[4] == "yes")
+    ssh = SshTarget(host.name, address)
+    return Machine(ssh, software, found[3], found[2], found[4] == "yes", found[5] == "yes")
 
 
 def _marked(done: Completed, kind: str) -> list[str]:

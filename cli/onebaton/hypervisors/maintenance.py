@@ -82,7 +82,9 @@ class Maintenance:
         self._wait_for_operations()
         unknown = {vm.id for vm in self.pool.list_vms(self.leader) if vm.state == "UNKNOWN"}
         self._drain()
+        self._keep_former_drivers(is_installed=False)
         self._upgrade_packages()
+        self._keep_former_drivers(is_installed=True)
         self._reboot()
         self._update_drivers(unknown)
         self._run_canaries()
@@ -157,6 +159,16 @@ class Maintenance:
 
         self.ctx.wait_for(str(vm), poll, timeout_s=self.goal.settings.timeout_s, interval_s=1.0)
         return vm
+
+    def _keep_former_drivers(self, *, is_installed: bool) -> None:
+        def keep(work: Work) -> None:
+            if work.move is not None:
+                self.machines.keep_former_drivers(
+                    self.leader, work.machine, work.move, is_installed=is_installed
+                )
+
+        due = self._select(lambda w: bool(w.move) and (w.packages or not w.machine.keeps_former))
+        self._each("keeping the former drivers working on", due, keep, at_once=CALLERS)
 
     def _upgrade_packages(self) -> None:
         def outdated() -> list[Work]:

@@ -50,6 +50,7 @@ class Machine:
     :param ssh: has the address at which the leader reaches it.
     :param drivers: their release; empty if it has none.
     :param hostname: shows whether that address leads to the same machine from here.
+    :param keeps_former: drivers work there from before their directory has moved.
     """
 
     ssh: SshTarget
@@ -57,6 +58,7 @@ class Machine:
     drivers: str
     hostname: str = ""
     needs_reboot: bool = False
+    keeps_former: bool = False
 
 
 @dataclass(frozen=True, slots=True)

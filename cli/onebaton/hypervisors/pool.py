@@ -13,8 +13,9 @@ from onebaton.hypervisors.datastores import choose_datastore
 from onebaton.hypervisors.model import Host, HostState, Vm
 from onebaton.hypervisors.ports import HostPool
 from onebaton.model.world import Member
-from onebaton.model.zone import version_key
 from onebaton.rollout.steps.step import StepContext
+from onebaton.series.catalogue import first_with, has_trait
+from onebaton.series.model import Trait
 from onebaton.util.lists import grouped
 from onebaton.zone.answer_xml import stream_objects
 from onebaton.zone.api import DONE, PAGE, OneZone, lcm_state_name, vm_state, vm_state_name
@@ -29,8 +30,8 @@ _ENABLE, _DISABLE = 0, 1
 _ACTIVE = 3
 #: ACTION of a history record that no user has ended: none, and the monitoring.
 _NO_USER = ("0", "44")
-#: OpenNebula/one#8163
-_THIN_LVM_FIXED = "7.4.2"
+#: Releases without it can lose data in such a migration.
+_THIN_LVM: Trait = "safe live migration on thin LVM"
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,10 +164,10 @@ def _is_on_thin_lvm(vm: Element) -> bool:
 
 
 def _find_obstacle(vm: Element, release: str) -> str:
-    loses_data = _is_on_thin_lvm(vm) and version_key(release) < version_key(_THIN_LVM_FIXED)
+    loses_data = _is_on_thin_lvm(vm) and not has_trait(release, _THIN_LVM)
     pinning = vm.findtext("TEMPLATE/TOPOLOGY/PIN_POLICY", "").upper()
     obstacles = {
-        f"on thin LVM, a live migration can lose data before {_THIN_LVM_FIXED}": loses_data,
+        f"on thin LVM, a live migration can lose data before {first_with(_THIN_LVM)}": loses_data,
         "it has a PCI device": vm.find("TEMPLATE/PCI") is not None,
         "its CPUs are pinned": pinning not in ("", "NONE"),
         "it was imported": vm.findtext("TEMPLATE/IMPORTED") == "YES",

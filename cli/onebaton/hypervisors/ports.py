@@ -7,6 +7,7 @@ from onebaton.hypervisors.model import Host, Inspection, Machine, Vm
 from onebaton.model.facts import Unknown
 from onebaton.model.world import Member
 from onebaton.rollout.steps.step import StepContext
+from onebaton.series.model import MovedDrivers
 
 
 class HostPool(Protocol):
@@ -71,7 +72,19 @@ class HostMachines(Protocol):
     def start_domains(self, machine: Machine, names: Sequence[str]) -> None:
         """Start those that do not run."""
 
-    def hold_drivers(self, leader: Member, machine: Machine) -> None:
+    def keep_former_drivers(
+        self, leader: Member, machine: Machine, move: MovedDrivers, *, is_installed: bool
+    ) -> None:
+        """Let the drivers of an earlier series work with packages that move their directory.
+
+        It is called before the packages are installed, and afterwards. Then the machine
+        ``keeps_former``.
+        """
+
+    def release_former_drivers(self, leader: Member, machine: Machine) -> None:
+        """Undo that, if the machine has the leader's drivers."""
+
+    def hold_drivers(self, leader: Member, machine: Machine, move: MovedDrivers | None) -> None:
         """Keep other front-ends from replacing the drivers on an old front-end's machine.
 
         It has an effect only while ``oned`` is masked there, and until its packages are upgraded.

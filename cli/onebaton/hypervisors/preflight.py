@@ -5,12 +5,12 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 
 from onebaton.config.inventory import is_accepted
-from onebaton.health.compatibility import find_systems
 from onebaton.health.evidence import abridge
 from onebaton.hypervisors.model import Cause, Fleet, Inspection, vm_id_of
 from onebaton.hypervisors.waves import Work
 from onebaton.model.finding import Finding
 from onebaton.model.world import Health, Member, World
+from onebaton.series.catalogue import find_systems
 from onebaton.util.lists import grouped, name_some
 
 SKIP = "To leave a host as it is, name it in hypervisors.skip."

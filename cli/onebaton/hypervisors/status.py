@@ -9,7 +9,7 @@ from onebaton.hypervisors.model import Fleet, Host
 from onebaton.hypervisors.record import HostRecord
 from onebaton.hypervisors.waves import Goal, Work, list_work
 from onebaton.model.facts import Unknown
-from onebaton.model.survey import is_older_series
+from onebaton.series.catalogue import is_older_series
 
 HostStatus = Literal[
     "current", "outdated", "incompatible", "unfinished", "failed", "unreachable", "skipped"

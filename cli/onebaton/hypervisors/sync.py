@@ -9,11 +9,12 @@ from collections.abc import Mapping
 from onebaton.config.schema import HypervisorsConfig
 from onebaton.errors import OnebatonError
 from onebaton.model.node import SshTarget
-from onebaton.model.zone import Hypervisor, version_key
+from onebaton.model.zone import Hypervisor
 from onebaton.ports import Hypervisors
 from onebaton.rollout.recorder import RunRecorder
 from onebaton.rollout.runner import Outcome
 from onebaton.rollout.steps.step import StepContext, leader_of
+from onebaton.series.versions import version_key
 from onebaton.util.plural import plural
 from onebaton.util.signals import stop_on_signals
 from onebaton.views import StepRow

@@ -13,7 +13,7 @@ from onebaton.errors import DeadlineError, OnebatonError, RefusedError, StepFail
 from onebaton.health.evidence import abridge
 from onebaton.hypervisors import preflight
 from onebaton.hypervisors.drain import Capacity, check_drains
-from onebaton.hypervisors.maintenance import POLL_S, Maintenance, Operator
+from onebaton.hypervisors.maintenance import CALLERS, POLL_S, Maintenance, Operator
 from onebaton.hypervisors.model import Fleet, Host, Inspection, Machine
 from onebaton.hypervisors.ports import HostMachines, HostPool
 from onebaton.hypervisors.record import HostRecord, Records
@@ -56,6 +56,7 @@ class FleetUpgrade:
     fleet: Fleet = field(default_factory=lambda: Fleet({}, {}, ""))
     #: The hosts on which the latest canary VM has passed. The parts of one run share it.
     sound: set[int] = field(default_factory=set)
+    _leader: Member | None = None
     _progress: Progress = field(default_factory=Progress)
     _inspections: dict[int, Inspection] = field(default_factory=dict)
     _reused: dict[int, Inspection] = field(default_factory=dict)
@@ -66,7 +67,7 @@ class FleetUpgrade:
 
     def observe(self, world: World) -> None:
         leader, named = _require_serving(world), self.goal.request.hosts
-        hosts = {host.id: host for host in self.pool.list_hosts(leader)}
+        self._leader, hosts = leader, {host.id: host for host in self.pool.list_hosts(leader)}
         if missing := {*named} - {host.name for host in hosts.values()}:
             raise UsageError(
                 f"--host: the zone has no hypervisor {abridge(missing)}",
@@ -205,14 +206,39 @@ class FleetUpgrade:
             machine = self.fleet.machines[host.id]
             if not isinstance(machine, Machine) or not machine.software.is_front_end:
                 continue
+            move = self.goal.find_move(machine, machine.software.release)
             if work == DEFERRED:
-                self.machines.hold_drivers(leader_of(world), machine)
+                self.machines.hold_drivers(leader_of(world), machine, move)
             elif work == SKIPPED and self.goal.is_outdated(machine):
                 # It may be skipped because root cannot log in there.
                 try:
-                    self.machines.hold_drivers(leader_of(world), machine)
+                    self.machines.hold_drivers(leader_of(world), machine, move)
                 except OnebatonError as error:
                     self.reporter.warn(f"{host.name} may lose its old drivers: {error.message}")
+
+    def release_former_drivers(self) -> list[str]:
+        """Remove what was kept for drivers that cannot run again; return the warnings."""
+        if (leader := self._leader) is None:
+            return []
+
+        def is_due(number: int, machine: Machine) -> bool:
+            has_just_kept = self.goal.find_move(machine, machine.drivers) is not None
+            is_kept = machine.keeps_former or (has_just_kept and number in self._progress.taken)
+            return is_kept and self.goal.find_move(machine, self.fleet.drivers) is None
+
+        def release(machine: Machine) -> str:
+            try:
+                self.machines.release_former_drivers(leader, machine)
+            except OnebatonError as error:
+                return (
+                    f"{machine.ssh.name} still has the sudo rules of its former drivers: "
+                    f"{error.message}. To retry: onebaton hypervisors upgrade"
+                )
+            return ""
+
+        found = self.fleet.machines.items()
+        due = [one for n, one in found if isinstance(one, Machine) and is_due(n, one)]
+        return [*filter(None, map_limited(release, due, at_once=CALLERS))]
 
     def list_left(self) -> tuple[str, ...]:
         names, details = defaultdict[str, list[str]](list), dict[str, str]()

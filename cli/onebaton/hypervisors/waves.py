@@ -13,9 +13,10 @@ from onebaton.health.evidence import abridge
 from onebaton.hypervisors.model import Fleet, Host, Machine
 from onebaton.hypervisors.record import HostRecord
 from onebaton.model.facts import Unknown
-from onebaton.model.survey import is_older_series
-from onebaton.model.zone import version_key
 from onebaton.options import HostRequest
+from onebaton.series.catalogue import find_moved_drivers, is_older_series
+from onebaton.series.model import MovedDrivers
+from onebaton.series.versions import version_key
 from onebaton.util.lists import grouped
 
 #: The kinds of steps: with packages, a drain or a reboot; and with the drivers alone.
@@ -33,6 +34,7 @@ class Goal:
     :param release: of the packages; ``None`` leaves them as they are.
     :param only: the ids of the hosts that may change; ``None`` for all.
     :param defers_front_ends: a machine with a front-end's packages may serve, or serve again.
+    :param kept_release: the one to which a rollback can still return.
     """
 
     settings: HostUpgradeConfig
@@ -40,6 +42,7 @@ class Goal:
     request: HostRequest = field(default_factory=HostRequest)
     only: frozenset[int] | None = None
     defers_front_ends: bool = True
+    kept_release: str = ""
 
     @property
     def drains(self) -> bool:
@@ -60,6 +63,11 @@ class Goal:
         installed = (release for _, release in machine.software.packages)
         return max((self.release, *installed), key=version_key) if self.release else ""
 
+    def find_move(self, machine: Machine, *drivers: str) -> MovedDrivers | None:
+        """The move between these drivers, or those of a rollback, and its future packages."""
+        oldest = min(filter(None, (*drivers, self.kept_release)), key=version_key, default="")
+        return find_moved_drivers(oldest, self.release_for(machine) or machine.software.release)
+
     def is_outdated(self, machine: Machine) -> bool:
         installed = machine.software.release
         return self.release is not None and version_key(installed) < version_key(self.release)
@@ -74,6 +82,8 @@ class Work:
     packages: bool = False
     drain: bool = False
     reboot: bool = False
+    #: Drivers from before this move may run with its packages.
+    move: MovedDrivers | None = None
 
     @property
     def group(self) -> tuple[str, str]:
@@ -138,10 +148,11 @@ def find_work(goal: Goal, fleet: Fleet, host: Host, record: HostRecord | None) -
     reboot = request.reboot and (is_due or machine.needs_reboot)
     drain = reboot or (goal.drains and packages) or (request.drain and is_due)
     drivers = machine.drivers != fleet.drivers and host.state != "offline"
-    if not (packages or drain or drivers or record is not None):
+    move = goal.find_move(machine, fleet.drivers, machine.drivers)
+    if not (packages or drain or drivers or record or (move and not machine.keeps_former)):
         return None
-    is_planned = goal.may_change(host)
-    return Work(host, machine, packages, drain, reboot) if is_planned else "it is not in the plan"
+    work = Work(host, machine, packages, drain, reboot, move)
+    return work if goal.may_change(host) else "it is not in the plan"
 
 
 def list_work(
@@ -230,5 +241,7 @@ def plan_after(goal: Goal, fleet: Fleet, waves: Collection[Wave], drivers: str) 
         if work.packages and goal.release is not None:
             packages = tuple((name, goal.release) for name, _ in software.packages)
             software = replace(software, packages=packages)
-        machines[work.host.id] = replace(work.machine, software=software, drivers=fleet.drivers)
+        machines[work.host.id] = replace(
+            work.machine, software=software, drivers=fleet.drivers, keeps_former=bool(work.move)
+        )
     return plan_waves(goal, Fleet(fleet.hosts, machines, drivers), {}, Progress())

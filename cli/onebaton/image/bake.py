@@ -37,10 +37,10 @@ from onebaton.image.repository import (
     with_login,
 )
 from onebaton.image.trial import run_trial
-from onebaton.model.driver_messages import name_unknown
 from onebaton.model.image import UNKNOWN_SCHEMA, Image
 from onebaton.model.secret import Secret
 from onebaton.ports import Clock, Platform, Reporter
+from onebaton.series.catalogue import name_unknown_messages
 
 BUILD_TIMEOUT_S = 1800.0
 #: The repository's login, in the build directory.
@@ -216,7 +216,7 @@ def bake_image(
         except OnebatonError as error:
             reporter.warn(f"{image.short} could not be removed: {error.message}")
         raise
-    if unknown := name_unknown(found.driver_messages):
+    if unknown := name_unknown_messages(found.driver_messages):
         reporter.warn(
             f"the drivers of {tested.short} have messages that onebaton does not know ({unknown}). "
             "Once its nodes lead, a leader change or a rollback waits for running operations "

@@ -15,7 +15,7 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from onebaton.errors import RefusedError, writing
 from onebaton.model.image import Image, Schema
-from onebaton.model.zone import version_key
+from onebaton.series.versions import version_key
 
 LIMIT_BYTES = 4 << 20
 _HEAD = "# Written by `onebaton bake` and `onebaton rebake`. Commit it, and do not edit it.\n"

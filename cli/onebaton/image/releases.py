@@ -6,7 +6,7 @@ from contextlib import suppress
 from itertools import compress
 
 from onebaton.concurrency.parallel import map_limited
-from onebaton.config.release_urls import series_of, split_url
+from onebaton.config.release_urls import split_url
 from onebaton.config.repository import RepositoryConfig
 from onebaton.errors import ConfigError, UnavailableError
 from onebaton.image.repository import (
@@ -17,14 +17,13 @@ from onebaton.image.repository import (
     read_file,
     read_index,
 )
-from onebaton.model.zone import version_key
+from onebaton.series.catalogue import list_series, series_of
+from onebaton.series.versions import version_key
 
 #: A repository for hypervisors may have only the second.
 _MAIN = ("opennebula", "opennebula-common")
-#: These are asked for by name, because a server need not list its directories.
-_SERIES = ("6.10", "7.0", "7.2", "7.4")
-_APT_SYSTEMS = (*(f"Debian/{n}" for n in (11, 12, 13)), *(f"Ubuntu/{n}.04" for n in (22, 24, 26)))
-_RPM_SYSTEMS = tuple(f"{name}/{n}" for name in ("AlmaLinux", "RedHat") for n in (8, 9, 10))
+#: The vendor's directory of each distribution, by ``ID`` of ``os-release``.
+_APT, _RPM = {"debian": "Debian", "ubuntu": "Ubuntu"}, {"almalinux": "AlmaLinux", "rhel": "RedHat"}
 #: How many of the newest directories are read, and how many at a time.
 MAX_DIRECTORIES, AT_ONCE = 24, 8
 
@@ -65,7 +64,9 @@ def list_releases(repository: RepositoryConfig, series: str = "") -> list[str]:
     found = read_releases(repository)
     if parts := split_url(repository.url):
         root, _, rest = parts
-        names = newest_first({*_list_directories(repository.at(root)), *_SERIES, series} - {""})
+        # These are asked for by name, because a server need not list its directories.
+        known = (one.name for one in list_series() if one.systems)
+        names = newest_first({*_list_directories(repository.at(root)), *known, series} - {""})
         urls = [f"{root}/{name}{rest}" for name in names[:MAX_DIRECTORIES]]
         found.update(*map_limited(read_other, urls, at_once=AT_ONCE))
     return newest_first(found)
@@ -93,18 +94,28 @@ def describe_systems(repository: RepositoryConfig, version: str) -> Iterator[str
 
     def has_index(url: str) -> bool:
         with suppress(ConfigError, UnavailableError):
-            if url.endswith(_RPM_SYSTEMS):
+            if url.split("/")[-2] in _RPM.values():
                 return read_file(repository.at(url), "x86_64/repodata/repomd.xml") is not None
             return bool(read_index(repository.at(url)))
         return False
 
-    parts, known = split_url(repository.url), (*_APT_SYSTEMS, *_RPM_SYSTEMS)
+    parts, known = split_url(repository.url), _list_systems()
     if parts is None:
         return
     for directory in dict.fromkeys((version, series_of(version))):
         urls = [f"{parts[0]}/{directory}/{system}" for system in known]
         if systems := [*compress(known, map_limited(has_index, urls, at_once=AT_ONCE))]:
             yield f"systems in its directory {directory}: {', '.join(systems)}"
+
+
+def _list_systems() -> list[str]:
+    """The directories of all systems that any series supports."""
+    every = [systems.certified for series in list_series() for systems in series.systems.values()]
+    return [
+        f"{directory}/{version}"
+        for name, directory in (_APT | _RPM).items()
+        for version in sorted({v for one in every for v in one.get(name, ())}, key=version_key)
+    ]
 
 
 def _list_directories(root: RepositoryConfig) -> list[str]:

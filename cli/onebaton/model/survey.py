@@ -5,11 +5,9 @@ from typing import Literal
 
 from onebaton.model.facts import Unknown
 from onebaton.model.finding import Finding
-from onebaton.model.zone import version_key
+from onebaton.series.versions import version_key
 
 DriverKind = Literal["host", "datastore", "network"]
-#: The pools that the conditions of known faults can test, by the noun for their objects.
-Pool = Literal["host", "datastore", "network", "VM", "user", "group", "service"]
 #: The hypervisors that a survey logs in to: all, none, or those that are not monitored by drivers
 #: of the zone's series.
 Logins = bool | Literal["doubtful"]
@@ -83,8 +81,3 @@ class CloudSurvey:
     memory: tuple[HostMemory, ...] = ()
     behind: frozenset[str] = frozenset()
     container_obstacles: tuple[Finding, ...] = ()
-
-
-def is_older_series(release: str, other: str) -> bool:
-    """Drivers need node packages of their own series or a later one. Empty means unknown."""
-    return bool(release and other) and version_key(release)[:2] < version_key(other)[:2]

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-import re
 from dataclasses import dataclass, field, replace
 from enum import IntEnum
 from functools import lru_cache
 from urllib.parse import urlsplit
+
+from onebaton.series.catalogue import supports_grpc
 
 #: Port of ``oned``'s gRPC.
 GRPC_PORT = 2634
@@ -14,8 +15,6 @@ GRPC_PORT = 2634
 EMPTY_LOG_INDEX = -1
 #: FEDERATION/SERVER_ID of a server that runs alone, outside of any Raft group.
 SOLO_ID = -1
-#: The oldest release whose database the public migrators can upgrade.
-OLDEST_RELEASE = "6.0"
 
 
 class RaftState(IntEnum):
@@ -200,17 +199,6 @@ class Quorum:
             return f"{text}, survives no further failure"
         noun = "failure" if self.tolerance == 1 else "failures"
         return f"{text}, survives {self.tolerance} more {noun}"
-
-
-def version_key(version: str) -> tuple[int, ...]:
-    """A key that sorts releases, and versions of Debian packages: 6.10.0 comes after 6.9.1."""
-    match = re.match(r"(?:\d+:)?(\d+(?:\.\d+)*)", version)
-    return tuple(int(part) for part in match.group(1).split(".")) if match else ()
-
-
-def supports_grpc(version: str) -> bool:
-    """Whether its ``oned`` serves gRPC, and reads the servers' ENDPOINT_GRPC."""
-    return version_key(version) >= (7, 2)
 
 
 def xmlrpc_endpoint(address: str, port: int) -> str:

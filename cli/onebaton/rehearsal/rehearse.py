@@ -34,7 +34,7 @@ from onebaton.ports import Store
 from onebaton.rehearsal.migrations import Migrations, PremigrationProof
 from onebaton.rollout.desired import CutoverOptions, DesiredState, MethodName
 from onebaton.rollout.federation_gates import refuse_shared_changes
-from onebaton.rollout.gates import large_enough, require_gates, same_schema
+from onebaton.rollout.gates import large_enough, require_gates, same_schema, series_known
 from onebaton.rollout.observed import identity
 from onebaton.rollout.seeds import is_seeded
 from onebaton.rollout.situation import Situation
@@ -143,7 +143,7 @@ class Rehearsal:
             situation = Situation(desired, self.ctx.observe())
         require_gates(
             situation,
-            but=(same_schema, large_enough),
+            but=(same_schema, large_enough, series_known),
             also=(not_too_old,),
             retry_command=self.retry_command,
         )

@@ -6,9 +6,9 @@ The manual has the same cases: docs/rollback.md, "What a revert undoes".
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from onebaton.model.zone import version_key
-from onebaton.rollback.downgrade.chain import Chain
+from onebaton.rollback.chain import Chain
 from onebaton.rollout.situation import Situation
+from onebaton.series.versions import version_key
 from onebaton.templates import markdown
 
 

@@ -7,9 +7,9 @@ from typing import Protocol
 from onebaton.model.cutover import CutoverRecord
 from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
-from onebaton.rollback.downgrade.chain import Chain
-from onebaton.rollback.downgrade.step import Setting
+from onebaton.rollback.chain import Chain
 from onebaton.rollback.model import Difference, Sides
+from onebaton.series.downgrade.step import Setting
 
 
 class Conversion(Protocol):

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from onebaton.rollback import stale
-from onebaton.rollback.rows import Pair, Ref, Row, put
+from onebaton.series.downgrade.rows import Pair, Ref, Row, put
 
 #: Levels of a lock: the first blocks every action, the second only changes.
 USE, MANAGE = 1, 2

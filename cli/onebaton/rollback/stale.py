@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from ipaddress import IPv4Address
 
 from onebaton.rollback.model import Difference
-from onebaton.rollback.rows import Element, Pair, Row, list_differences
+from onebaton.series.downgrade.rows import Element, Pair, Row, list_differences
 from onebaton.zone.api import DONE, vm_state_name
 
 #: The objects of these tables use something on hypervisors, datastores or networks.

@@ -23,6 +23,7 @@ from onebaton.rollout.gates import (
     parked_finding,
     revoked,
     seeds_replaceable,
+    series_known,
     strays,
 )
 from onebaton.rollout.observed import parked
@@ -84,6 +85,7 @@ BOOTSTRAP: tuple[Rule, ...] = (
 def _gates(situation: Situation) -> Iterator[Finding]:
     if situation.desired.revoked:
         yield revoked(situation)
+    yield from series_known(situation)
     yield from enabled(situation)
     yield from configured_role(situation)
     yield from no_foreign_servers(situation)

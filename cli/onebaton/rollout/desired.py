@@ -78,6 +78,7 @@ class DesiredState:
     has_web_interface: bool = False
     role: str = "standalone"
     revision: int = 0
+    is_clone: bool = False
 
     @property
     def build(self) -> str:

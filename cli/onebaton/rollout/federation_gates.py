@@ -6,8 +6,8 @@ from urllib.parse import urlsplit
 from onebaton.federation import findings
 from onebaton.model.federation import MASTER_ID, MIGRATED_ON_MASTER, SHARED_TABLES, FederatedZone
 from onebaton.model.finding import Finding
-from onebaton.model.zone import version_key
 from onebaton.rollout.situation import Situation
+from onebaton.series.catalogue import is_older_series
 from onebaton.views import RehearsalView
 
 Zones = Sequence[FederatedZone]
@@ -37,7 +37,7 @@ def _slaves_first(situation: Situation, slaves: Zones) -> Iterator[Finding]:
     """A slave can be rolled back, and the master's cut-over converts labels for all zones."""
     version = situation.desired.image.version
     for zone in slaves if situation.changes_schema else ():
-        if zone.version and version_key(zone.version)[:2] < version_key(version)[:2]:
+        if is_older_series(zone.version or "", version):
             yield Finding(
                 "not-its-turn",
                 f"upgrade zone {zone.name} first: the master is cut over last",

@@ -16,11 +16,12 @@ from onebaton.model.federation import warn_of_repeated_deletion
 from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.model.image import UNKNOWN_SCHEMA
 from onebaton.model.node import Node, NodeState, machine_of
+from onebaton.model.unknown_series import check_series
 from onebaton.model.world import Health, Member
-from onebaton.model.zone import version_key
 from onebaton.rollout.observed import is_machine_gone, is_stopped_and_masked, parked
 from onebaton.rollout.seeds import estimate_seed_s, find_log_window, is_seeded
 from onebaton.rollout.situation import Situation
+from onebaton.series.versions import version_key
 from onebaton.util.plural import plural
 
 Gate = Callable[[Situation], Iterator[Finding]]
@@ -544,6 +545,11 @@ def revoked(situation: Situation) -> Finding:
     )
 
 
+def series_known(situation: Situation) -> Iterator[Finding]:
+    if not situation.desired.is_clone:
+        yield from check_series(situation.desired.image.version)
+
+
 def not_older(situation: Situation) -> Iterator[Finding]:
     """An older release is a valid target, unless it has another schema: no migrator goes back."""
     desired = situation.desired.image.version
@@ -734,6 +740,7 @@ GATES: tuple[Gate, ...] = (
     same_schema,
     not_older,
     not_revoked,
+    series_known,
     large_enough,
     steering,
     log_window,

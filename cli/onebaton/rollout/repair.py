@@ -28,6 +28,7 @@ from onebaton.rollout.gates import (
     places_free,
     quorum_holds,
     require_gates,
+    series_known,
 )
 from onebaton.rollout.observed import answers, is_stopped_and_masked, parked, served_cutover
 from onebaton.rollout.plan import (
@@ -112,7 +113,7 @@ def plan_swap_back(former: DesiredState, world: World) -> Plan:
     situation = Situation(former, world)
     retry_command = "onebaton abort"
     refuse_if_any(former.zone, [*not_cut_over(situation)], retry_command=retry_command)
-    require_gates(situation, but=(not_revoked,), retry_command=retry_command)
+    require_gates(situation, but=(not_revoked, series_known), retry_command=retry_command)
     return plan_steps(situation, next_in_roll)
 
 

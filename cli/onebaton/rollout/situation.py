@@ -15,7 +15,7 @@ from onebaton.model.facts import FrontEndFacts
 from onebaton.model.image import UNKNOWN_SCHEMA, Schema
 from onebaton.model.node import Node, NodeSpec, NodeState, node_at
 from onebaton.model.world import Health, Member, World
-from onebaton.model.zone import Quorum, RaftState, version_key
+from onebaton.model.zone import Quorum, RaftState
 from onebaton.rollout.desired import DesiredState, MethodName
 from onebaton.rollout.observed import (
     answers,
@@ -26,6 +26,7 @@ from onebaton.rollout.observed import (
     schema_of,
     served_cutover,
 )
+from onebaton.series.versions import version_key
 
 
 @dataclass(frozen=True)

@@ -37,6 +37,7 @@ _IMAGE_GATES = (
     gates.same_schema,
     gates.not_older,
     gates.not_revoked,
+    gates.series_known,
     gates.large_enough,
     gates.log_window,
     gates.places_free,

@@ -9,13 +9,13 @@ from onebaton.cutover.single import remove_change_log
 from onebaton.errors import RefusedError
 from onebaton.hypervisors.record import Records
 from onebaton.model.world import World
-from onebaton.model.zone import version_key
 from onebaton.report.status import describe_abort
 from onebaton.rollout import repair
 from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.plan import Plan
 from onebaton.rollout.progress import goal_of, half_done
 from onebaton.rollout.situation import Situation
+from onebaton.series.versions import version_key
 from onebaton.views import ReportView
 from onebaton.workflows.change.change import begin_change, make_step_context
 from onebaton.workflows.observation import observe

@@ -10,7 +10,7 @@ from onebaton.adoption.podman import explain
 from onebaton.adoption.survey import Access, endpoint_of
 from onebaton.adoption.update import Update, update_section
 from onebaton.cloud.survey import parse_software
-from onebaton.config.distributions import CURRENT_RELEASE, choose_for_release
+from onebaton.config.distributions import choose_for_release
 from onebaton.config.gitignore import ignore_private_files
 from onebaton.config.release_urls import is_series
 from onebaton.config.ssh_key import read_public_key
@@ -21,6 +21,7 @@ from onebaton.errors import ConfigError, UsageError
 from onebaton.health.hypervisor_checks import find_unsupported
 from onebaton.options import DEFAULT_CONFIG
 from onebaton.report.console import open_reporter
+from onebaton.series.catalogue import newest_release
 from onebaton.workflows.observation import observe
 from onebaton.workflows.target.overlay import fetch_overlay
 from onebaton.workflows.target.own_secrets import make_scanner
@@ -105,7 +106,7 @@ def require_bakeable(version: str | None) -> None:
     if choose_for_release(version) is None:
         raise UsageError(
             f"--version: OpenNebula {version} supports none of the systems that onebaton bakes",
-            resolution=f"Name a later release, such as {CURRENT_RELEASE}.",
+            resolution=f"Name a later release, such as {newest_release()}.",
         )
 
 

@@ -40,6 +40,7 @@ from onebaton.platform.podman.offline import boot_offline
 from onebaton.ports import Reporter
 from onebaton.report.console import open_reporter
 from onebaton.report.phases import PhaseReporter
+from onebaton.series.model import NewDefault
 from onebaton.state.secrets import resolve
 from onebaton.usecases.adopt import check_access, require_bakeable
 from onebaton.usecases.bake import bake_while_locked
@@ -208,7 +209,7 @@ def _read_cloud(context: Context, access: Access, found: ZoneMachines) -> CloudI
         target,
         _examine_servers(context, found),
         context.cloud.survey(leader, log_in=True),
-        search_faults(read_pool, running=running, target=target),
+        search_faults(read_pool, running=running, target=target, now=context.clock.now()),
         is_federated=context.config.zone.role != "standalone",
     )
 
@@ -235,7 +236,7 @@ def _describe_refusal(error: OnebatonError) -> AssessmentRow:
     return AssessmentRow(error.losses[0], True, error.message, evidence, error.resolution or "")
 
 
-def _describe_effect(row: EffectRow, defaults: Sequence[hardware.NewDefault]) -> AssessmentRow:
+def _describe_effect(row: EffectRow, defaults: Sequence[NewDefault]) -> AssessmentRow:
     for default in defaults:
         if row.id == default.effect_id:
             remedy = (

@@ -12,7 +12,6 @@ from onebaton.clone import clone as clones
 from onebaton.clone import scrub
 from onebaton.clone.clone import Clone, CloneBuilder
 from onebaton.clone.isolation import CloneNodes
-from onebaton.config.release_urls import series_of
 from onebaton.config.schema import ClonesConfig
 from onebaton.config.types import Name, duration_s, find_problem
 from onebaton.config.yaml_file import written
@@ -20,14 +19,15 @@ from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError, UsageError
 from onebaton.model.node import ClonePhase, SshTarget
 from onebaton.model.secret import Secret
+from onebaton.model.unknown_series import describe_unknown_series
 from onebaton.model.world import World
-from onebaton.model.zone import version_key
 from onebaton.node.database.mariadb import NodeDatabase
 from onebaton.node.seeding.seed_pipes import Dump, DumpFile
 from onebaton.platform.factory import KNOWN_HOSTS
 from onebaton.report.status import CloneView, clone_row
 from onebaton.rollout.observed import choose_source
 from onebaton.rollout.steps.step import Stopwatch
+from onebaton.series.catalogue import is_older_series, series_of
 from onebaton.usecases.backup import choose_backup
 from onebaton.usecases.bake import bake_while_locked
 from onebaton.usecases.bootstrap import complete_zone
@@ -116,6 +116,8 @@ def build_clone(
         note.save(clone)
     else:
         clone = _require_same_options(context, request, known)
+    for text in describe_unknown_series(clone.version):
+        context.reporter.warn(text)
     with context.derive(clone=request.name, version=None) as copy:
         is_named = known is not None or context.options.version is not None
         if is_named and not Target(copy).desired_or_unbaked.image.digest:
@@ -199,7 +201,7 @@ def _choose_version(
     if request.dump is not None and _is_backup(request.dump):
         copied = choose_backup(context, request.dump.partition(":")[2] or None).version
     version = asked or (known and known.version) or running or context.config.image.version
-    if copied is None or version_key(version)[:2] >= version_key(copied)[:2]:
+    if copied is None or not is_older_series(version, copied):
         return version
     if asked is not None:
         raise RefusedError(

@@ -38,7 +38,7 @@ def finalize(context: Context) -> ReportView:
         context.confirm(f"{destruction}rule out a rollback", "")
     with begin_change(context, "finalize") as change:
         world = observe(context)
-        if not decide(world).steps and not hosts:
+        if not decide(world).steps and hosts is None:
             why = (
                 "the last cut-over is final already"
                 if world.last_cutover
@@ -49,7 +49,7 @@ def finalize(context: Context) -> ReportView:
         change.verify_cloud()
         change.take_steps(decide)
         notes = (*describe_foreign_machines(world), *_describe_hosts(context, world))
-        if hosts:
+        if hosts is not None:
             run = HostRun(change)
             run.upgrade(leader_of(world).version, hosts, notes=notes)
             notes += tuple(run.notes)
@@ -71,16 +71,17 @@ def _describe_hosts(context: Context, world: World) -> Iterator[str]:
         )
 
 
-def _check_old_front_ends(context: Context, world: World) -> frozenset[int]:
+def _check_old_front_ends(context: Context, world: World) -> frozenset[int] | None:
     """Run the pre-flight of the old front-ends that are hypervisors; return their host ids.
 
-    Their upgrade has waited for ``finalize``. The set is empty if no wave is needed.
+    Their upgrade has waited for ``finalize``. Returns ``None`` if no host needs anything: no wave,
+    and no removal of what the old release's drivers needed.
     """
     if not context.config.upgrades_hosts or world.last_cutover is None:
-        return frozenset()
+        return None
     upgrade = observe_hosts(context, world, "finalize", leader_of(world).version)
-    machines = upgrade.fleet.machines.items()
-    old = frozenset(n for n, m in machines if isinstance(m, Machine) and m.software.is_front_end)
+    machines = {n: one for n, one in upgrade.fleet.machines.items() if isinstance(one, Machine)}
+    old = frozenset(number for number, one in machines.items() if one.software.is_front_end)
     upgrade.goal = replace(upgrade.goal, only=old, defers_front_ends=False)
     upgrade.check(world)
     waves = upgrade.plan(world)
@@ -89,4 +90,4 @@ def _check_old_front_ends(context: Context, world: World) -> frozenset[int]:
         context.reporter.note(f"afterwards: {wave}")
     for effect in upgrade.list_side_effects():
         context.reporter.note(f"afterwards: {effect}")
-    return old if waves else frozenset()
+    return old if waves or any(one.keeps_former for one in machines.values()) else None

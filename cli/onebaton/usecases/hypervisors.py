@@ -6,12 +6,12 @@ from pathlib import Path
 import onebaton
 from onebaton.context import Context
 from onebaton.errors import UsageError
-from onebaton.health.compatibility import numbers_of
 from onebaton.health.hypervisor_checks import find_removed_drivers
 from onebaton.hypervisors.status import HostsView, describe_hosts
 from onebaton.hypervisors.step import as_transitions
 from onebaton.hypervisors.upgrade import FleetUpgrade
 from onebaton.model.finding import Finding
+from onebaton.model.unknown_series import check_series
 from onebaton.model.world import World
 from onebaton.options import HostRequest
 from onebaton.planner import PlanView, describe_step
@@ -19,6 +19,7 @@ from onebaton.review import plan_file
 from onebaton.review.artefact import HostsArtefact, PlanOptions
 from onebaton.review.use import HostsGuard
 from onebaton.rollout.steps.step import leader_of
+from onebaton.series.versions import numbers_of
 from onebaton.util.plural import plural
 from onebaton.views import ReportView
 from onebaton.workflows.change.change import begin_change, require_no_clone
@@ -116,6 +117,7 @@ def _decide(context: Context, world: World, upgrade: FleetUpgrade) -> PlanView:
 def _check_zone(context: Context, world: World, request: HostRequest) -> Iterator[Finding]:
     leader, release = leader_of(world), context.config.image.version
     running = leader.version or "0"
+    yield from check_series(release)
     if numbers_of(release) < numbers_of(running):
         yield Finding(
             "other-release",

@@ -15,8 +15,10 @@ from onebaton.configuration.edits import PASSED_ON_PATTERN
 from onebaton.context import Context
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError, UsageError
 from onebaton.localfiles.surveying import Machines
+from onebaton.model.finding import refuse_if_any
 from onebaton.model.image import Image
 from onebaton.model.node import NodeState, SshTarget
+from onebaton.model.unknown_series import check_series
 from onebaton.model.world import World
 from onebaton.node.drivers.stale_database import LOST_IDS, ask_hypervisors, compare_placements
 from onebaton.node.files import read_files
@@ -49,6 +51,8 @@ def restore_zone(context: Context, name: str | None, gone: str | None) -> Report
         record, backup = _choose(context, name)
         if record is None or record.phase == "loading":
             _require_schema(change.target.image, backup)
+            unknown = [*check_series(change.target.image.version)]
+            refuse_if_any(context.config.zone.name, unknown, retry_command="onebaton restore")
             _require_silence(context)
             context.reporter.progress(f"reading the backup {backup.name}")
             store, catalogue = open_disks(context, backup)

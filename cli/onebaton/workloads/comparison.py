@@ -7,6 +7,7 @@ from functools import partial
 
 from onebaton.concurrency.parallel import in_background
 from onebaton.ports import Reporter
+from onebaton.series.model import Harmless
 from onebaton.util.lists import grouped
 from onebaton.views import EffectRow, WorkloadsView
 from onebaton.workloads import clients, placement
@@ -38,12 +39,16 @@ class Comparison:
     samples: Sequence[Sample]
     first_id: int
     reporter: Reporter
+    harmless: Sequence[Harmless]
     _trials: int = 0
-    _effects: Effects = field(default_factory=Effects)
+    _effects: Effects = field(init=False)
     _failed: set[Sample] = field(default_factory=set)
     _rows: list[EffectRow] = field(default_factory=list)
     _not_covered: list[str] = field(default_factory=list)
     _clients: list[str] = field(default_factory=list)
+
+    def __post_init__(self) -> None:
+        self._effects = Effects(self.harmless)
 
     def compare_web(self, old_files: WebFiles, new_files: WebFiles) -> None:
         self.reporter.progress("comparing what users get in the web interface")
@@ -82,7 +87,7 @@ class Comparison:
                 self._try(placement.PLACE_SERIES if sample == usual else placement.PLACE, sample)
 
     def try_methods(self) -> None:
-        trials = MethodTrials(self.old, self.new, self._sound, self.reporter)
+        trials = MethodTrials(self.old, self.new, self._sound, self.reporter, self.harmless)
         trials.run(self._next_id)
         self._trials += trials.count
         self._rows += trials.effects

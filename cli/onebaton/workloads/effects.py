@@ -9,6 +9,8 @@ from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from pathlib import Path
 
+from onebaton.series.catalogue import is_older_series, list_series
+from onebaton.series.model import Harmless
 from onebaton.util.lists import name_some
 from onebaton.util.plural import plural
 from onebaton.views import EffectRow
@@ -26,30 +28,6 @@ _FAILURE_REMEDY = "Correct these objects or the configuration, so that both rele
 
 
 @dataclass(frozen=True, slots=True)
-class Harmless:
-    """Differences that no user notices; ``effects.toml`` explains the fields."""
-
-    paths: Sequence[str]
-    why: str
-    old: str = "*"
-    new: str = "*"
-    ignoring: str = "(?s).*"
-    new_only: bool = False
-    call: str = "*"
-
-    def covers(self, difference: Difference, *, is_new: bool, call: str = "") -> bool:
-        old, new = difference.old or "", difference.new or ""
-        return (
-            (is_new or not self.new_only)
-            and fnmatchcase(call, self.call)
-            and _matches(difference.path, self.paths)
-            and fnmatchcase(old, self.old)
-            and fnmatchcase(new, self.new)
-            and re.sub(self.ignoring, "", old) == re.sub(self.ignoring, "", new)
-        )
-
-
-@dataclass(frozen=True, slots=True)
 class Known:
     """Words for a difference. It ``explains`` others of the same object, which are left out."""
 
@@ -61,7 +39,7 @@ class Known:
 
 
 _TABLE = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
-HARMLESS = tuple(Harmless(**entry) for entry in _TABLE["harmless"])
+_HARMLESS = tuple(Harmless(**entry) for entry in _TABLE["harmless"])
 KNOWN = tuple(Known(**entry) for entry in _TABLE["known"])
 
 
@@ -79,7 +57,8 @@ class _Cause:
 class Effects:
     """Collects the trials. It keeps no outcome, so its memory does not grow with their size."""
 
-    def __init__(self) -> None:
+    def __init__(self, harmless: Sequence[Harmless]) -> None:
+        self._harmless = harmless
         self._found: dict[_Cause, dict[Sample, None]] = {}
         self._failed_before: dict[_Cause, dict[Sample, None]] = {}
 
@@ -91,7 +70,10 @@ class Effects:
         if new.error:
             causes = [_explain_failure(action, new.error)]
         else:
-            causes = _explain(list_differences(old.results, new.results), action)
+            every, is_new = list_differences(old.results, new.results), action.creates_objects
+            causes = _explain(
+                [d for d in every if not is_harmless(self._harmless, d, is_new=is_new)]
+            )
         for cause in causes:
             self._found.setdefault(cause, {})[sample] = None
 
@@ -127,12 +109,28 @@ def _explain_failure(action: Action, error: str) -> _Cause:
     return _Cause(f"{action.name}-{digest}", action.failure, example, _FAILURE_REMEDY, True)
 
 
-def is_harmless(difference: Difference, *, is_new: bool, call: str = "") -> bool:
-    return any(entry.covers(difference, is_new=is_new, call=call) for entry in HARMLESS)
+def list_harmless(old_release: str) -> list[Harmless]:
+    """A series' entries must not hide what a later series does to a zone that has it already."""
+    later = (series for series in list_series() if is_older_series(old_release, series.name))
+    return [*_HARMLESS, *(entry for series in later for entry in series.harmless)]
 
 
-def _explain(differences: Iterable[Difference], action: Action) -> list[_Cause]:
-    left = [one for one in differences if not is_harmless(one, is_new=action.creates_objects)]
+def is_harmless(
+    entries: Iterable[Harmless], difference: Difference, *, is_new: bool, call: str = ""
+) -> bool:
+    old, new = difference.old or "", difference.new or ""
+    return any(
+        (is_new or not entry.new_only)
+        and fnmatchcase(call, entry.call)
+        and _matches(difference.path, entry.paths)
+        and fnmatchcase(old, entry.old)
+        and fnmatchcase(new, entry.new)
+        and re.sub(entry.ignoring, "", old) == re.sub(entry.ignoring, "", new)
+        for entry in entries
+    )
+
+
+def _explain(left: Sequence[Difference]) -> list[_Cause]:
     causes = []
     for known in KNOWN:
         if own := [one for one in left if _matches(one.path, known.paths)]:

@@ -8,6 +8,7 @@ from functools import partial
 
 from onebaton.concurrency.parallel import in_background
 from onebaton.ports import Reporter
+from onebaton.series.model import Harmless
 from onebaton.util.lists import grouped, name_some
 from onebaton.views import EffectRow
 from onebaton.workloads.calls import (
@@ -69,6 +70,7 @@ class MethodTrials:
     new: Cloud
     samples: Sequence[Sample]
     reporter: Reporter
+    harmless: Sequence[Harmless]
     count: int = 0
     effects: list[EffectRow] = field(default_factory=list)
     removed: list[str] = field(default_factory=list)
@@ -138,7 +140,7 @@ class MethodTrials:
             (row, difference)
             for row, difference in compare_changes(old.changes, new.changes)
             if row[0] in self.old.journal.table_names
-            if not is_harmless(difference, is_new=True, call=call.name)
+            if not is_harmless(self.harmless, difference, is_new=True, call=call.name)
         ]
         if strays := [(row, difference) for row, difference in found if row not in old.changes]:
             return _Deviation("change another object", _list_examples(strays))

@@ -11,7 +11,7 @@ from onebaton.node.migration.new_nodes import LONG_TIMEOUT_S
 from onebaton.util.plural import plural
 from onebaton.views import EffectRow, WorkloadsView
 from onebaton.workloads.comparison import Comparison
-from onebaton.workloads.effects import count_objects
+from onebaton.workloads.effects import count_objects, list_harmless
 from onebaton.workloads.model import Sample, TrialError
 from onebaton.workloads.samples import list_samples
 from onebaton.workloads.sandbox.sandboxes import Sandboxes
@@ -44,9 +44,10 @@ def try_workloads(sandboxes: Sandboxes, replica: str, known: Collection[str] = (
     if not chosen:
         return WorkloadsView()
     is_upgrade = version_of(settings[OLD]) != version_of(settings[NEW])
+    harmless, first_id = list_harmless(version_of(settings[OLD])), int(last_id) + 1
     try:
         with sandboxes.open(settings, replica, chosen) as (old, new):
-            comparison = Comparison(old, new, chosen, int(last_id) + 1, sandboxes.reporter)
+            comparison = Comparison(old, new, chosen, first_id, sandboxes.reporter, harmless)
             if is_upgrade:
                 machines = (sandboxes.server, sandboxes.node)
                 comparison.compare_web(*(read_web_files(sandboxes.nodes.ssh, m) for m in machines))

@@ -4,7 +4,7 @@ import itertools
 from collections.abc import Iterator
 from xml.etree.ElementTree import Element
 
-from onebaton.model.survey import Pool
+from onebaton.series.faults import Pool
 from onebaton.zone.answer_xml import stream_objects
 from onebaton.zone.api import PAGE, OneZone
 
@@ -20,6 +20,8 @@ _UNPAGED = {
 }
 _PAGED = {
     "network": ("vnpool.info", "VNET", ()),
+    "image": ("imagepool.info", "IMAGE", ()),
+    "VM template": ("templatepool.info", "VMTEMPLATE", ()),
     "VM": ("vmpool.infoextended", "VM", (_NOT_DONE,)),
     "service": ("documentpool.info", "DOCUMENT", (SERVICE_TYPE,)),
 }

@@ -14,7 +14,8 @@ from onebaton.errors import StepFailedError, UnavailableError
 from onebaton.hypervisors.model import Host, Inspection, Machine, Vm
 from onebaton.model.facts import Unknown
 from onebaton.model.node import SshTarget
-from onebaton.model.survey import HostSoftware, is_older_series
+from onebaton.model.survey import HostSoftware
+from onebaton.series.catalogue import find_moved_drivers, is_older_series
 
 GIB = 1 << 20
 BOOT_S, MIGRATION_S = 6.0, 2.0
@@ -43,6 +44,8 @@ class FakeHost:
     is_front_end: bool = False
     is_held: bool = False
     needs_reboot: bool = False
+    has_former_rules: bool = False
+    keeps_former: bool = False
     bridged: tuple[str, ...] = ()
     up_at: float = 0.0
     inspection: Inspection = field(default_factory=Inspection)
@@ -102,11 +105,15 @@ class SimulatedHosts(FakeCloud):
 
     @contextlib.contextmanager
     def _change(self, what: str, host: FakeHost) -> Iterator[None]:
-        is_harmless = what in ("disable", "hold", "canary")
+        is_harmless = what in ("disable", "hold", "canary", "release")
         insist(is_harmless or host.state != "on", f"{what} on a host in service")
         with self.cluster.change(f"{what} {host.name}"):
             host.changes.append(what)
             yield
+            is_denied = (
+                find_moved_drivers(host.drivers, host.packages) and not host.has_former_rules
+            )
+            insist(not is_denied or what == "disable", f"{host.name} would lose a vTPM's state")
 
     def survey(self, leader, *, log_in):
         found = {h.name: h.software if self._is_up(h) else Unknown("down") for h in self.hosts}
@@ -183,6 +190,7 @@ class SimulatedHosts(FakeCloud):
         def describe(host: FakeHost) -> Machine | Unknown:
             target = SshTarget(host.name, str(host.id))
             found = Machine(target, host.software, host.drivers, host.name, host.needs_reboot)
+            found = replace(found, keeps_former=host.keeps_former)
             return found if self._is_up(host) else Unknown("No route to host")
 
         return {host.id: describe(self.hosts[host.id]) for host in hosts}
@@ -231,6 +239,16 @@ class SimulatedHosts(FakeCloud):
     def start_domains(self, machine, names):
         insist({*names} <= {*self._log_in(machine).domains}, "no such domain")
 
-    def hold_drivers(self, _leader, machine):
+    def keep_former_drivers(self, _leader, machine, _move, *, is_installed):
+        with self._change("keep", host := self._log_in(machine)):
+            host.has_former_rules = True
+            host.keeps_former |= is_installed
+
+    def release_former_drivers(self, leader, machine):
+        if (host := self._log_in(machine)).drivers == leader.version:
+            with self._change("release", host):
+                host.has_former_rules = host.keeps_former = False
+
+    def hold_drivers(self, _leader, machine, _move):
         with self._change("hold", host := self._log_in(machine)):
             host.is_held = True

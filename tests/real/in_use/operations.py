@@ -117,9 +117,9 @@ def deploy_directly(site: Site) -> Request:
     return place(site, vm, SYSTEM)
 
 
-def place(site: Site, vm: int, datastore: int) -> Request:
-    """Deploy a VM on the first host. Only an administrator may."""
-    site.call("vm.deploy", vm, 0, False, datastore, "")
+def place(site: Site, vm: int, datastore: int, host: int = 0) -> Request:
+    """Deploy a VM on a host. Only an administrator may."""
+    site.call("vm.deploy", vm, host, False, datastore, "")
     return Request("deploy", "vm", vm, _judge_vm(lambda now: state_of(now) == RUNNING))
 
 

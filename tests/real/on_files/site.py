@@ -49,6 +49,7 @@ class FileEstate(Estate):
     """Three front-ends that can host nodes, and two hypervisors. The second keeps the backups."""
 
     hypervisor_names = ("kvm1", "kvm2")
+    hypervisor_role = FILE_HYPERVISOR
     has_fireedge = False
     hosts_nodes = hosts_share_files = True
     write_rates_hz = (Estate.write_rates_hz[0], 0.5)
@@ -56,7 +57,7 @@ class FileEstate(Estate):
 
 
 def build_file_site(estate: FileEstate, packages: Packages, size: int = len(FRONT_ENDS)) -> None:
-    roles = dict.fromkeys(estate.hypervisor_names, FILE_HYPERVISOR)
+    roles = dict.fromkeys(estate.hypervisor_names, estate.hypervisor_role)
     machines = (*[*FRONT_ENDS][:size], *roles)
     start_machines(estate, packages, machines, *WITH_TAP_DEVICES, roles=roles)
     configure_file_zone(estate, IMAGES, SYSTEM)

@@ -10,8 +10,10 @@ perl -0pi -e "s,^#ONEGATE_ENDPOINT.*,ONEGATE_ENDPOINT = \"http://$VIP:5030\",m;
     s/^MAC_PREFIX .*/MAC_PREFIX = \"02:4e\"/m; s/(DB_NAME = \"opennebula\") \]/\$1, CONNECTIONS = 30 ]/" oned.conf
 printf 'VM_RESTRICTED_ATTR = "COST_CENTRE"\nHOSTNAME = "%s"\n' "$(uname -n)" >>oned.conf
 sed -i 's/^:host: .*/:host: 0.0.0.0/' onegate-server.conf oneflow-server.conf
-sed -i -E 's/^MAX_DISPATCH *=.*/MAX_DISPATCH = 60/; s/^SCHED_INTERVAL *=.*/SCHED_INTERVAL = 5/' sched.conf
-perl -0pi -e 's/^(DEFAULT_SCHED = \[\s*policy\s*=) 1/$1 0/mi or die "no default policy\n"' sched.conf
+if [ -e /usr/bin/mm_sched ]; then
+    sed -i -E 's/^MAX_DISPATCH *=.*/MAX_DISPATCH = 60/; s/^SCHED_INTERVAL *=.*/SCHED_INTERVAL = 5/' sched.conf
+    perl -0pi -e 's/^(DEFAULT_SCHED = \[\s*policy\s*=) 1/$1 0/mi or die "no default policy\n"' sched.conf
+fi
 sed -i -E 's/^#? *CPU_MODEL *=.*/CPU_MODEL = [ MODEL = "qemu64" ]/' vmm_exec/vmm_exec_kvm.conf
 cd /var/lib/one
 sed -i -E 's/^#? *(export )?SHUTDOWN_TIMEOUT=.*/export SHUTDOWN_TIMEOUT=20/' remotes/etc/vmm/kvm/kvmrc

@@ -5,21 +5,22 @@ from functools import partial
 from xml.etree.ElementTree import Element
 
 import pytest
-from pydantic import ValidationError
 from tests.cases import read_case
 from tests.fakes.cloud import FakeCloud
 
 from onebaton.errors import UnavailableError
 from onebaton.health.check import CloudInputs
-from onebaton.health.compatibility import numbers_of
 from onebaton.health.evidence import LISTED
 from onebaton.health.fault_checks import judge_faults, list_client_changes
 from onebaton.health.fault_search import search_faults
-from onebaton.health.faults import Fault, list_faults, list_new_faults, parse_faults
 from onebaton.model.facts import Unknown
 from onebaton.model.finding import Finding, Verdict
+from onebaton.series.catalogue import list_faults, list_new_faults
+from onebaton.series.faults import Fault
+from onebaton.series.versions import numbers_of
 
 FAULTS = {fault.id: fault for fault in list_faults()}
+NOW = 1_800_000_000
 TRUNK = "fault:ovs-access-port-becomes-trunk"
 ACCESS_PORT = read_case("access-port-becomes-trunk/cloud.xml")
 
@@ -68,7 +69,7 @@ def cloud_of(objects: str) -> FakeCloud:
 def find(
     cloud: FakeCloud, running: str = "6.10.0", target: str = "7.4.0", accepted: tuple[str, ...] = ()
 ) -> list[Finding]:
-    impacts = search_faults(partial(cloud.read_pool, None), running=running, target=target)
+    impacts = search_faults(partial(cloud.read_pool, None), running=running, target=target, now=NOW)
     return [*judge_faults(impacts, target, accepted=accepted)]
 
 
@@ -82,6 +83,14 @@ ACCESS_NIC = {"VN_MAD": "ovswitch", "VLAN_ID": 20}
 SCALING, SLOW = objects_of("guests-cannot-scale"), objects_of("placement-waits-for-slowest")
 KEY_HOLDER = objects_of("security-key-ignored")
 APP = "<TWO_FACTOR_AUTH_SECRET>made-up</TWO_FACTOR_AUTH_SECRET>"
+STUCK, LABELLED = objects_of("stuck-vm-blocks-host"), objects_of("labels-vanish")
+
+
+def listing(labels: str) -> str:
+    """The labelled cloud, with a user who has these labels."""
+    return LABELLED + xml("USER", ID=6, TEMPLATE={"LABELS": labels})
+
+
 #: For each fault: the objects of clouds that it affects, and of similar ones that it does not.
 EXAMPLES = {
     "ovs-access-port-becomes-trunk": (
@@ -196,6 +205,23 @@ EXAMPLES = {
             re.sub(r"\[.*\]", "[]", KEY_HOLDER),
         ],
     ),
+    "stuck-vm-blocks-host": (
+        [STUCK],
+        [
+            STUCK.replace("1700000000", str(NOW - 60)),
+            STUCK.replace("<STATE>1<", "<STATE>2<"),
+            STUCK.replace("SCHED_MESSAGE", "OTHER"),
+        ],
+    ),
+    "labels-vanish": (
+        [LABELLED, listing("Billing"), xml("IMAGE", ID=1, TEMPLATE={"LABELS": "Old"})],
+        [listing("Billing, Production"), vm()],
+    ),
+    "restic-server-needs-directory": (
+        [xml("DATASTORE", ID=1, DS_MAD="restic", TEMPLATE={"RESTIC_SFTP_SERVER": "192.0.2.9"})],
+        [xml("DATASTORE", ID=1, DS_MAD="restic", TEMPLATE={"RESTIC_BACKEND": "S3"})],
+    ),
+    "drivers-directory-moves": ([], []),
     "ldap-passwords-not-decoded": ([objects_of("ldap-encoded-passwords")], [KEY_HOLDER]),
 }
 
@@ -212,7 +238,7 @@ def test_a_condition_tells_affected_clouds_from_similar_ones(name):
 
 
 def test_ids_are_unique_and_none_was_renamed():
-    assert [fault.id for fault in list_faults()] == [*EXAMPLES]
+    assert sorted(fault.id for fault in list_faults()) == sorted(EXAMPLES)
 
 
 @pytest.mark.parametrize("fault", list_faults(), ids=FAULTS)
@@ -227,34 +253,11 @@ def test_an_entry_is_well_formed(fault):
     assert fault.verified.endswith(".")
     assert fault.source
     for selector in (*fault.provided, *fault.affects):
-        assert selector.has
+        assert selector.has or selector.unlisted
         for paths, pattern in (*selector.has.items(), *selector.lacks.items()):
             assert not re.fullmatch(pattern, ""), "oned writes empty elements for unset values"
             # A malformed path raises an error.
             assert {Element("A").find(path) for path in paths.split(" | ")} == {None}
-
-
-ENTRY = """
-[[fault]]
-id = "a-b"
-first = "7.0.0"
-refuses = true
-effect = "e"
-remedy = "R."
-source = "s"
-verified = "V."
-affects = [{ pool = "host", has = { VM_MAD = "lxc" } }]
-"""
-
-
-@pytest.mark.parametrize(
-    ("right", "wrong"),
-    [('"host"', '"hosts"'), ("has =", "lack = {}, has ="), ('source = "s"', ""), ("first", "from")],
-)
-def test_a_mistake_in_an_entry_is_an_error(right, wrong):
-    assert parse_faults(ENTRY)[0].affects[0].pool == "host"
-    with pytest.raises(ValidationError):
-        parse_faults(ENTRY.replace(right, wrong))
 
 
 def test_an_access_port_is_refused_with_its_network_and_the_fixing_release():
@@ -300,7 +303,9 @@ def test_a_weaker_login_refuses_the_rollout():
 
 def test_clients_are_told_of_this_clouds_faults_and_of_those_that_no_cloud_shows():
     cloud = cloud_of(objects_of("ldap-encoded-passwords") + KEY_HOLDER)
-    impacts = search_faults(partial(cloud.read_pool, None), running="6.10.0", target="7.4.0")
+    impacts = search_faults(
+        partial(cloud.read_pool, None), running="6.10.0", target="7.4.0", now=NOW
+    )
     lines = list_client_changes(CloudInputs("6.10.0", "7.4.0", {}, Unknown(""), impacts))
     assert [*lines] == [
         "fault:addresses-in-turn",
@@ -308,6 +313,26 @@ def test_clients_are_told_of_this_clouds_faults_and_of_those_that_no_cloud_shows
         "fault:ldap-passwords-not-decoded",
     ]
     assert "1 user: ci-runner (5)" in lines["fault:ldap-passwords-not-decoded"]
+
+
+def test_the_labels_that_no_list_has_are_counted():
+    (found,) = find(cloud_of(listing("Billing") + xml("HOST", ID=1, TEMPLATE={"LABELS": "GPU"})))
+    assert found.verdict is Verdict.WARNING
+    assert "1 VM: ledger (4); 1 host:  (1); 2 labels: GPU, Production" in found.evidence
+    assert "add these labels to LABELS of the users" in found.remedy
+
+
+def test_labels_are_not_reported_if_the_users_cannot_be_read():
+    cloud = cloud_of(LABELLED)
+    cloud.unreadable = {"user"}
+    (found,) = (one for one in find(cloud) if one.id == "fault:labels-vanish")
+    assert found.what.startswith("it is unknown whether")
+
+
+def test_a_long_pending_vm_is_named_with_the_remedy():
+    (found,) = find(cloud_of(STUCK))
+    assert (found.verdict, "forgotten-test (9)" in found.evidence) == (Verdict.WARNING, True)
+    assert "onevm hold" in found.remedy
 
 
 def test_nothing_is_read_without_a_new_fault():
@@ -319,6 +344,8 @@ def test_an_ordinary_cloud_has_no_finding_and_its_vms_are_not_read():
     stores = datastore(1, "qcow2") + datastore(0, "qcow2", 1) + datastore(3, "-", 100)
     cloud = cloud_of(stores + network("bridge") + vm(**SNAPSHOT))
     assert find(cloud) == []
+    cloud.pools_read.clear()
+    assert find(cloud, running="7.0.2") == []
     assert "VM" not in cloud.pools_read
 
 

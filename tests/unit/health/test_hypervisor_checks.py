@@ -11,7 +11,6 @@ from tests.fakes.planned.zone import zone
 from onebaton.health import hypervisor_checks
 from onebaton.health.check import Check, Diagnosis, DoctorInputs
 from onebaton.health.checkup import Checkup
-from onebaton.health.compatibility import find_systems
 from onebaton.health.evidence import abridge
 from onebaton.health.hypervisor_checks import list_remaining_work
 from onebaton.model.facts import Unknown
@@ -20,6 +19,7 @@ from onebaton.model.losses import AcceptedLosses
 from onebaton.model.survey import CloudSurvey, DriverUser, HostSoftware
 from onebaton.rollout.desired import CutoverOptions
 from onebaton.rollout.situation import Situation
+from onebaton.series.catalogue import find_systems
 
 OK, W, B, U = Verdict.OK, Verdict.WARNING, Verdict.BLOCKER, Verdict.UNKNOWN
 DRIVERS = hypervisor_checks.removed_drivers
@@ -68,7 +68,7 @@ def user(kind: str, driver: str, *, is_idle: bool = False) -> DriverUser:
         ("rocky 9.4", "7.2.0", U),
         ("rocky 9.4", "7.4.0", Verdict.OK),
         ("debian", "7.4.0", U),
-        ("debian 13", "7.6.0", U),
+        ("debian 13", "7.8.0", U),
         ("debian 11", "6.8.0", U),
     ],
 )
@@ -128,7 +128,6 @@ def test_the_package_follows_from_the_driver_and_a_removed_driver_has_none():
         (user("host", "vcenter"), "6.8.0", "6.10.5", OK),
         (user("datastore", "one"), "6.10.0", "7.4.0", OK),
         (user("datastore", "linstor"), "6.10.0", "7.4.0", OK),
-        (user("host", "kvm"), "7.4.0", "7.6.0", W),
     ],
 )
 def test_drivers(found, running, target, verdict):

@@ -6,14 +6,8 @@ from hypothesis import strategies as st
 from tests.fakes.cluster_config import cluster_config
 
 from onebaton.node import oned_conf
-from onebaton.node.oned_conf import (
-    ConfigSyntaxError,
-    find,
-    merge,
-    parse,
-    quote,
-    set_attribute,
-)
+from onebaton.node.oned_conf import find, merge, quote, set_attribute
+from onebaton.util.oned_syntax import ConfigSyntaxError, parse
 
 PACKAGED = """\
 #***********************

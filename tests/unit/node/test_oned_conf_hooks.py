@@ -6,9 +6,9 @@ import pytest
 from tests.fakes.cluster_config import cluster_config
 
 from onebaton.model.secret import Secret
-from onebaton.node import oned_conf
 from onebaton.node.oned_conf import AWS_COMMAND, render_managed
 from onebaton.templates import part
+from onebaton.util import oned_syntax
 
 AWS = {
     "kind": "aws",
@@ -25,7 +25,7 @@ def _hooks(platform: dict[str, object], **zone: object) -> dict[str, tuple[str |
     text = render_managed(config, password=Secret("x"), server_id=1, election_timeout_ms=5000)
     return {
         found.name: (found.attribute("COMMAND"), found.attribute("ARGUMENTS"))
-        for found in oned_conf.parse(text, file="oned.conf")
+        for found in oned_syntax.parse(text, file="oned.conf")
         if found.name.endswith("_HOOK")
     }
 

@@ -7,6 +7,7 @@ from onebaton.node import oned_conf
 from onebaton.node.database.mariadb import derive_name
 from onebaton.node.migration.new_nodes import read_onedb
 from onebaton.rehearsal import migrations
+from onebaton.util import oned_syntax
 
 CONF = """\
 # kept
@@ -24,7 +25,7 @@ RAFT = [ ELECTION_TIMEOUT_MS = 5000 ]
 def test_on_the_copy_oned_knows_the_copy_and_no_virtual_ip():
     text = migrations.conf_for_copy(CONF, "opennebula_rehearsal")
 
-    statements = oned_conf.parse(text, file="oned.conf")
+    statements = oned_syntax.parse(text, file="oned.conf")
     assert [statement.name for statement in statements] == ["LOG", "DB", "RAFT"]
     database = oned_conf.find(statements, "DB")
     assert database is not None

@@ -7,8 +7,8 @@ import zlib
 import pytest
 from tests.fakes.rows import Rows, row
 
-from onebaton.rollback.downgrade.chain import Chain
-from onebaton.rollback.rows import Pair, Row, list_differences
+from onebaton.rollback.chain import Chain
+from onebaton.series.downgrade.rows import Pair, Row, list_differences
 
 TO_6_10 = Chain("6.10.0", "7.4.0", "6.10.0")
 
@@ -48,7 +48,7 @@ def test_known_releases_form_a_chain(older, newer, steps):
 
 @pytest.mark.parametrize(
     ("older", "newer"),
-    [("6.8.0", "7.4.0"), ("7.2.0", "7.6.0"), ("7.1.80", "7.4.0"), ("7.4.0", "7.4.1")],
+    [("6.8.0", "7.4.0"), ("7.2.0", "7.8.0"), ("7.1.80", "7.4.0"), ("7.4.0", "7.4.1")],
 )
 def test_an_unknown_pair_is_not_guessed(older, newer):
     assert not Chain(older, newer, older).is_complete

@@ -3,8 +3,8 @@
 import pytest
 from tests.fakes.rows import Rows, row
 
-from onebaton.rollback.downgrade.chain import Chain
-from onebaton.rollback.downgrade.obstacles import Obstacles
+from onebaton.rollback.chain import Chain
+from onebaton.rollback.obstacles import Obstacles
 
 TO_6_10 = Obstacles(Chain("6.10.0", "7.4.0", "6.10.0"), {"tm/local", "auth/saml"})
 QINQ = "<VN_MAD>802.1Q</VN_MAD><TEMPLATE><CVLANS>5-7</CVLANS></TEMPLATE>"

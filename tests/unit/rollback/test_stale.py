@@ -6,7 +6,7 @@ from tests.fakes.rows import row
 from onebaton.node.drivers.stale_database import find_unrecorded_use
 from onebaton.rollback import protections, stale
 from onebaton.rollback.protections import MANAGE, USE
-from onebaton.rollback.rows import Pair
+from onebaton.series.downgrade.rows import Pair
 
 USED = "<VMS><ID>3</ID></VMS>"
 PERSISTENT = "<PERSISTENT>1</PERSISTENT>"

@@ -11,8 +11,9 @@ from tests.fakes.planned.zone import Lab, zone
 
 from onebaton.model.image import UNKNOWN_SCHEMA, Schema
 from onebaton.model.node import NodeState
-from onebaton.model.zone import Server, version_key
+from onebaton.model.zone import Server
 from onebaton.planner import plan_roll
+from onebaton.series.versions import version_key
 
 
 def only_reason(lab: Lab, cause: str) -> str:

@@ -7,11 +7,12 @@ import pytest
 from onebaton.views import WorkloadsView
 from onebaton.workloads.actions import ACTIONS, INSTANTIATE_VM, Outcome
 from onebaton.workloads.differences import Difference, list_differences
-from onebaton.workloads.effects import HARMLESS, Effects
+from onebaton.workloads.effects import Effects, is_harmless, list_harmless
 from onebaton.workloads.findings import list_refusals, list_warnings
 from onebaton.workloads.model import VM, VM_TEMPLATE, Sample
 from onebaton.workloads.placement import PLACE, describe_placement
 
+HARMLESS = list_harmless("6.10.0")
 BOOT, INSTANTIATE = ACTIONS[0], INSTANTIATE_VM
 LEDGER = Sample(VM, 7, "ann", 210, ("ledger", "web-1", "web-2"), "a")
 MAIL = Sample(VM, 9, "ann", 2, ("mail", "relay"), "b")
@@ -31,7 +32,7 @@ def record(xml: str) -> Outcome:
 
 
 def compare(old: Outcome, new: Outcome, action=BOOT, samples=(LEDGER,)):
-    effects = Effects()
+    effects = Effects(HARMLESS)
     for sample in samples:
         effects.add(action, sample, old, new)
     return effects.list_rows()
@@ -120,7 +121,7 @@ def test_values_that_may_be_secret_are_not_shown(xml):
 
 
 def test_errors_that_differ_in_numbers_and_names_are_one_cause():
-    effects = Effects()
+    effects = Effects(HARMLESS)
     effects.add(BOOT, LEDGER, outcome(), outcome(error="[one.vm.action] VM 7 has no image 'a'"))
     effects.add(BOOT, MAIL, outcome(), outcome(error="[one.vm.action] VM 9 has no image 'b'"))
     (row,) = effects.list_rows()
@@ -129,7 +130,7 @@ def test_errors_that_differ_in_numbers_and_names_are_one_cause():
 
 @pytest.mark.parametrize("new", [outcome(error="no quota"), outcome("<VM/>")])
 def test_what_failed_before_is_no_finding_but_is_named(new):
-    effects = Effects()
+    effects = Effects(HARMLESS)
     effects.add(BOOT, MAIL, outcome(error="no quota"), new)
     assert effects.list_rows() == ()
     assert ["mail, relay (no quota)" in line for line in effects.list_not_covered()] == [True]
@@ -150,7 +151,16 @@ def test_no_harmless_entry_covers_a_devices_loss():
         Difference(f"definition/domain/devices/{name}", "type=file", None)
         for name in ("disk", "cdrom", "interface", "hostdev")
     ]
-    assert not any(entry.covers(one, is_new=True) for entry in HARMLESS for one in lost)
+    assert not any(is_harmless(HARMLESS, one, is_new=True) for one in lost)
+
+
+@pytest.mark.parametrize(
+    ("old", "is_hidden"), [("6.10.5", True), ("7.0.0", False), ("7.4.0", False)]
+)
+@pytest.mark.parametrize("path", ["QUOTAS/IMAGE_QUOTA/IMAGE/RVMS_USED", "HISTORY/CID"])
+def test_an_entry_of_a_series_hides_nothing_in_a_later_upgrade(path, old, is_hidden):
+    found = Difference(path, "1", "0")
+    assert is_harmless(list_harmless(old), found, is_new=True, call="cluster.addhost") is is_hidden
 
 
 def test_another_host_is_reported_also_if_hosts_are_named_by_their_addresses():

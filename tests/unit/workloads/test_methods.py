@@ -8,6 +8,7 @@ import pytest
 from tests.fakes.reporter import ListReporter
 
 from onebaton.workloads import calls, methods
+from onebaton.workloads.effects import list_harmless
 from onebaton.workloads.methods import MethodTrials
 from onebaton.workloads.model import VM_TEMPLATE, Change, Sample, TrialError
 
@@ -61,7 +62,9 @@ def without_pauses(monkeypatch):
 
 
 def compare(new: Release, old: Release | None = None) -> MethodTrials:
-    trials = MethodTrials(old or Release(), new, [TEMPLATE], ListReporter())
+    trials = MethodTrials(
+        old or Release(), new, [TEMPLATE], ListReporter(), list_harmless("6.10.0")
+    )
     trials.run(100)
     return trials
 

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from onebaton.config.yaml_file import Pairs, Tree, read_tree
 from onebaton.configuration.settings.blocks import Blocks
 from onebaton.configuration.settings.statements import Statements
-from onebaton.node.oned_conf import ConfigSyntaxError
+from onebaton.util.oned_syntax import ConfigSyntaxError
 
 #: Keys that tell the entries of a YAML list apart.
 _NAMING_KEYS = ("name", "job_name", "alert", "record")

@@ -16,7 +16,9 @@ from onebaton.configuration.settings.syntax import (
     hide_minus,
 )
 from onebaton.node import oned_conf
-from onebaton.node.oned_conf import Statement, Value, quote
+from onebaton.node.oned_conf import quote
+from onebaton.util import oned_syntax
+from onebaton.util.oned_syntax import Statement, Value
 
 #: Each statement with such a name adds one value to a set.
 _REPEATED = re.compile(r"_ATTR(IBUTE)?$")
@@ -84,7 +86,7 @@ class Statements(Syntax):
         text, seen = hide_minus(changes), set[Key]()
         try:
             statements = self._parse(text)
-        except oned_conf.ConfigSyntaxError as error:
+        except oned_syntax.ConfigSyntaxError as error:
             raise InvalidLineError(error.line, error.reason) from None
         for statement in statements:
             for signed, value in _list_values(statement):
@@ -119,7 +121,7 @@ class Statements(Syntax):
         return key.name in oned_conf.MANAGED and key.attribute in owned
 
     def _parse(self, text: str) -> tuple[Statement, ...]:
-        return oned_conf.parse(text, file=self.file)
+        return oned_syntax.parse(text, file=self.file)
 
 
 def _identify(statement: Statement) -> Key:

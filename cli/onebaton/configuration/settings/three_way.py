@@ -12,7 +12,9 @@ from difflib import SequenceMatcher
 from onebaton.configuration.settings.arguments import is_list, merge_arguments
 from onebaton.configuration.settings.syntax import Key
 from onebaton.node import oned_conf
-from onebaton.node.oned_conf import Statement, format_list, quote, read_attributes
+from onebaton.node.oned_conf import format_list, quote, read_attributes
+from onebaton.util import oned_syntax
+from onebaton.util.oned_syntax import Statement
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,7 +31,7 @@ def carry_over(original: str, present: str, new: str, *, file: str) -> CarriedOv
 
     What onebaton owns is left out. Comments are not carried over.
     """
-    texts = [oned_conf.parse(text, file=file) for text in (original, present, new)]
+    texts = [oned_syntax.parse(text, file=file) for text in (original, present, new)]
     counts = [Counter(entry.name for entry in statements) for statements in texts]
     repeated = {name for count in counts for name, number in count.items() if number > 1}
     was, now, then = (

@@ -45,6 +45,7 @@ from onebaton.node.migration.change_log import (
 from onebaton.node.migration.new_nodes import NewNodes
 from onebaton.node.raft.raft_log import LOCAL_TABLES, OWN_ATTRIBUTE
 from onebaton.node.raft.row_sync import MariaDbReader
+from onebaton.series.catalogue import list_series
 from onebaton.zone.api import DOCUMENT_TYPE
 
 #: The migrator's own tables: never transferred, and whole in each batch.
@@ -166,6 +167,7 @@ class Premigration:
             return
         whole = small if with_all_users else small - FIRST_USERS.keys()
         (tables,) = read_tables(self.session, names.replica)
+        always = (FIRST_USERS, labels.LISTING, *(one.migrated_with for one in list_series()))
         what = "creating the next batch's database"
         self.session.rows(_DUMP_SETTINGS, what=what)
         statements = [
@@ -176,7 +178,7 @@ class Premigration:
             statements.append(
                 f"CREATE TABLE `{names.batch}`.`{name}` LIKE `{names.replica}`.`{name}`"
             )
-            some = " OR ".join(rows[name] for rows in (FIRST_USERS, labels.LISTING) if name in rows)
+            some = " OR ".join(rows[name] for rows in always if name in rows)
             if chosen := "TRUE" if name in whole or name in VERSIONS else some:
                 columns = identifiers(table.names)
                 statements.append(

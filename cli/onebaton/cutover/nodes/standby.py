@@ -24,6 +24,7 @@ from onebaton.node import oned_conf
 from onebaton.node.database import object_xml
 from onebaton.node.migration.new_nodes import RESUME, NewNodes
 from onebaton.node.migration.rpc import api_on_node
+from onebaton.util import oned_syntax
 from onebaton.zone.api import NoAnswerError
 
 #: Directories in which ``oned`` searches for the commands of Raft's hooks.
@@ -173,7 +174,7 @@ def find_hook_paths(
     # oned uses the first hook of each name; this includes them all.
     commands = [
         command
-        for statement in oned_conf.parse(conf, file="oned.conf")
+        for statement in oned_syntax.parse(conf, file="oned.conf")
         if statement.name in ("RAFT_LEADER_HOOK", "RAFT_FOLLOWER_HOOK")
         and (command := statement.attribute("COMMAND"))
     ]

@@ -17,7 +17,9 @@ setting() {
 }
 element() { printf '<%s><![CDATA[%s]]></%s>' "$1" "$2" "$1"; }
 
-drivers=$(setting SCRIPTS_REMOTE_DIR /var/tmp/one)
+# A release that has the drivers' directory in its code ignores the setting.
+drivers=$(sed -n -E "s,^ *@remote_scripts_base_path *= *'(/[^']+)'.*,\1,p" /usr/lib/one/ruby/HostSyncManager.rb 2>/dev/null || true)
+drivers=${drivers:-$(setting SCRIPTS_REMOTE_DIR /var/tmp/one)}
 ssh_options=(-o BatchMode=yes -o ControlPath=none -o LogLevel=ERROR)
 # The drivers' own ssh agent may hold keys with a passphrase.
 ssh_agent=$(sed -n 's/^SSH_AUTH_SOCK=\([^;]*\).*/\1/p' /run/one/ssh-agent.env 2>/dev/null || true)

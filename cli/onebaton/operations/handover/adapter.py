@@ -7,7 +7,6 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 
 from onebaton import shell
-from onebaton.model.driver_messages import name_unknown
 from onebaton.model.node import SshTarget
 from onebaton.model.world import Member
 from onebaton.node.access.answers import parse_or_raise
@@ -17,6 +16,7 @@ from onebaton.operations.handover.model import Examination, Parcel, Spool, Stamp
 from onebaton.operations.handover.ports import Drivers
 from onebaton.operations.handover.protocol import parse_results
 from onebaton.operations.survey import TIMEOUT_S, read_history, term_of
+from onebaton.series.catalogue import name_unknown_messages
 from onebaton.util.lists import grouped
 from onebaton.zone.api import image_state, lcm_state_name, vm_state_name
 
@@ -29,7 +29,7 @@ class SshDrivers(NodeAdapter, Drivers):
         script = self._script("operations/handover/examine.sh")
         found = shell.read_pairs(self._ask(host, script, "examining oned's drivers"))
         obstacle = found.get("obstacle", "")
-        if unknown := name_unknown(found.get("messages", "").split()):
+        if unknown := name_unknown_messages(found.get("messages", "").split()):
             obstacle = f"its drivers have messages that onebaton does not know: {unknown}"
         return Examination(obstacle, "is_at_vip" in found)
 

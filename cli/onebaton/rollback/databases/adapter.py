@@ -10,17 +10,17 @@ from onebaton.model.cutover import ONEDB_TIMEOUT_S, CutoverRecord
 from onebaton.model.finding import Finding
 from onebaton.model.node import SshTarget
 from onebaton.node.drivers.stale_database import find_misplaced_vms
+from onebaton.rollback.chain import Chain
 from onebaton.rollback.databases.comparison import SshComparison
 from onebaton.rollback.databases.conversion import SshConversion
 from onebaton.rollback.databases.converter import Converter
 from onebaton.rollback.databases.machines import Machines
 from onebaton.rollback.databases.reading import Follower
-from onebaton.rollback.downgrade.chain import Chain
-from onebaton.rollback.downgrade.obstacles import DRIVER_DIRECTORIES, Obstacles
-from onebaton.rollback.downgrade.step import Setting
 from onebaton.rollback.model import Sides
+from onebaton.rollback.obstacles import DRIVER_DIRECTORIES, Obstacles
 from onebaton.rollback.ports import Comparison, Conversion, Reversal
 from onebaton.rollback.refusals import refuse_obstacles, unknown_releases
+from onebaton.series.downgrade.step import Setting
 from onebaton.util.lists import group_rows
 
 #: For a search for features, which ``status`` waits for.

@@ -11,6 +11,7 @@ from onebaton.node.drivers import stale_database
 from onebaton.node.migration.new_nodes import LONG_TIMEOUT_S
 from onebaton.node.raft import raft_log
 from onebaton.rollback import protections, stale
+from onebaton.rollback.chain import Chain
 from onebaton.rollback.databases import protecting
 from onebaton.rollback.databases.machines import Machines
 from onebaton.rollback.databases.old_databases import OldDatabases
@@ -21,10 +22,9 @@ from onebaton.rollback.databases.reading import (
     narrow,
     read_pairs,
 )
-from onebaton.rollback.downgrade.chain import Chain
 from onebaton.rollback.model import Difference, Sides
 from onebaton.rollback.protections import Usage
-from onebaton.rollback.rows import Pair, Row
+from onebaton.series.downgrade.rows import Pair, Row
 from onebaton.zone.api import DOCUMENT_TYPE
 
 _COUNTERS = "SELECT tablename, last_oid FROM pool_control"

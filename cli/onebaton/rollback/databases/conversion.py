@@ -17,11 +17,11 @@ from onebaton.rollback.databases.machines import Machines
 from onebaton.rollback.databases.old_databases import OldDatabases
 from onebaton.rollback.databases.proof import ChangedObject, Proof, call_that_reads, find_owner
 from onebaton.rollback.databases.reading import Follower
-from onebaton.rollback.downgrade.obstacles import Obstacles
 from onebaton.rollback.exemptions import exempt, name_item
 from onebaton.rollback.model import Sides
+from onebaton.rollback.obstacles import Obstacles
 from onebaton.rollback.refusals import refuse_obstacles
-from onebaton.rollback.rows import Row
+from onebaton.series.downgrade.rows import Row
 from onebaton.util.lists import name_some
 from onebaton.util.plural import plural
 from onebaton.views import DetailNote

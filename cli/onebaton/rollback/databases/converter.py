@@ -7,13 +7,13 @@ from dataclasses import dataclass, field
 from onebaton.model.finding import Finding
 from onebaton.node.database.tables import Table
 from onebaton.rollback import protections
+from onebaton.rollback.chain import Annotations
 from onebaton.rollback.databases.old_databases import OldDatabases
 from onebaton.rollback.databases.reading import Snapshot, find_differing, narrow, read_pairs
 from onebaton.rollback.databases.written import Scope, key_of, widen
-from onebaton.rollback.downgrade.chain import Annotations
-from onebaton.rollback.downgrade.obstacles import Obstacles
 from onebaton.rollback.exemptions import LOCKED_TABLES, UNCONVERTIBLE, name_item, offer
-from onebaton.rollback.rows import Pair, Row, list_differences
+from onebaton.rollback.obstacles import Obstacles
+from onebaton.series.downgrade.rows import Pair, Row, list_differences
 
 Write = Callable[[Table, Mapping[str, Row | None]], None]
 

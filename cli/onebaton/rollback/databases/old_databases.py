@@ -21,7 +21,7 @@ from onebaton.node.database.tables import Column, Table
 from onebaton.node.raft import raft_log
 from onebaton.node.raft.row_sync import SqliteReader, compute_digest, open_reader
 from onebaton.rollback.databases.reading import narrow
-from onebaton.rollback.rows import Row
+from onebaton.series.downgrade.rows import Row
 
 #: MySQL takes no bytes for this column, and stores it in a form of its own.
 _JSON = "body_json"

@@ -19,14 +19,14 @@ from onebaton.node.migration import onedb_output
 from onebaton.node.migration.new_nodes import SHOWN_LINES, read_onedb
 from onebaton.node.raft.row_sync import MariaDbReader, in_chunks
 from onebaton.rehearsal.migrations import POOLS, Migrations
+from onebaton.rollback.chain import Chain
 from onebaton.rollback.databases import fsck_findings
 from onebaton.rollback.databases.fsck_findings import WHOLE_CHECK, FsckResult
 from onebaton.rollback.databases.machines import Machines
 from onebaton.rollback.databases.reading import Snapshot, find_differing, read_pairs
-from onebaton.rollback.downgrade.chain import Chain
 from onebaton.rollback.exemptions import name_item, offer
 from onebaton.rollback.model import Sides
-from onebaton.rollback.rows import Pair, Row
+from onebaton.series.downgrade.rows import Pair, Row
 from onebaton.util.lists import name_some
 from onebaton.util.plural import plural
 

@@ -15,7 +15,7 @@ from onebaton.node.migration.new_nodes import NewNodes
 from onebaton.node.raft import raft_log
 from onebaton.node.raft.row_sync import MariaDbReader, in_chunks
 from onebaton.rollback.databases.written import Scope, add_written, key_of
-from onebaton.rollback.rows import Pair, Row
+from onebaton.series.downgrade.rows import Pair, Row
 
 _SNAPSHOT = (
     "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; START TRANSACTION WITH CONSISTENT SNAPSHOT"

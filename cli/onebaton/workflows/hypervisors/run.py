@@ -34,11 +34,13 @@ def observe_hosts(
     """The parameters are those of :class:`Goal`; ``command`` resumes the run."""
     servers = (*(member.server for member in world.members), *world.kept_servers)
     is_adopted = any(node_at(server.address, world.nodes) is None for server in servers)
+    kept = world.last_cutover.old_release if world.last_cutover and world.kept_servers else ""
+    settings, request = context.config.host_upgrade, request or HostRequest()
     upgrade = FleetUpgrade(
         context.host_pool,
         context.host_machines,
         Records(context.store),
-        Goal(context.config.host_upgrade, release, request or HostRequest(), only, is_adopted),
+        Goal(settings, release, request, only, is_adopted, kept),
         context.config.verification,
         context.reporter,
         context.options.command_line(command),
@@ -126,6 +128,8 @@ class HostRun:
         for effect in upgrade.list_side_effects():
             self.warn(effect)
         self._change.take_steps(decide, inherits_stop=True)
+        for failure in upgrade.release_former_drivers():
+            self.warn(failure)
 
     def conclude(self, upgrade: FleetUpgrade) -> None:
         """Note the result after the last waves of a command."""

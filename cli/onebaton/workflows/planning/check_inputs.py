@@ -71,6 +71,7 @@ def collect_cloud_inputs(context: Context, desired: DesiredState, world: World) 
             accepted=(*desired.cut.accepted.items, *config.fates.dropped),
             is_federated=desired.role != "standalone",
             has_containers=bool(config.podman_hosts),
+            is_clone=desired.is_clone,
         )
 
 
@@ -100,7 +101,7 @@ def _search_faults(
         return None
     read = partial(context.cloud.read_pool, leader)
     running, target = leader.version or "0", desired.image.version
-    return search_faults(read, running=running, target=target)
+    return search_faults(read, running=running, target=target, now=context.clock.now())
 
 
 def _describe_jobs(context: Context, situation: Situation) -> tuple[str, ...]:

@@ -6,12 +6,10 @@ from onebaton.config.inventory import is_accepted
 from onebaton.context import Context
 from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.model.losses import offer_losses
-from onebaton.model.survey import HostSoftware, is_older_series
+from onebaton.model.survey import HostSoftware
 from onebaton.model.world import Member
 from onebaton.rollout.situation import Situation
-
-#: From this release on, the drivers need a library of the node packages (``services.sh``).
-_NEEDS_LIBRARY = "7.0"
+from onebaton.series.catalogue import find_moved_drivers, first_with, is_older_series
 
 
 def refuse_foreseen(context: Context, situation: Situation) -> None:
@@ -21,6 +19,7 @@ def refuse_foreseen(context: Context, situation: Situation) -> None:
     found = (
         *_check_canary(context, leader),
         *_check_drivers(context, leader, situation.desired.image.version),
+        *_check_moved_drivers(context, leader, situation.desired.image.version),
     )
     refuse_required(context, found)
 
@@ -47,11 +46,12 @@ def _check_canary(context: Context, leader: Member) -> Iterator[Finding]:
 
 
 def _check_drivers(context: Context, leader: Member, release: str) -> Iterator[Finding]:
-    now, then = (is_older_series(one, _NEEDS_LIBRARY) for one in (leader.version or "", release))
+    needed = first_with("needs node packages")
+    now, then = (is_older_series(one, needed) for one in (leader.version or "", release))
     if not (context.config.syncs_drivers and now and not then):
         return
     for name, software in context.cloud.survey(leader, log_in=True).software:
-        if isinstance(software, HostSoftware) and is_older_series(software.release, _NEEDS_LIBRARY):
+        if isinstance(software, HostSoftware) and is_older_series(software.release, needed):
             yield Finding(
                 "drivers-cannot-run",
                 f"rollout.hypervisors.sync would give {name} drivers that cannot run there",
@@ -60,3 +60,34 @@ def _check_drivers(context: Context, leader: Member, release: str) -> Iterator[F
                 + offer_losses([f"drivers:{name}"]),
                 loss=f"drivers:{name}",
             )
+
+
+def _check_moved_drivers(context: Context, leader: Member, release: str) -> Iterator[Finding]:
+    """The new leader cannot manage a host that the rollout has not prepared."""
+    if (move := find_moved_drivers(leader.version or release, release)) is None:
+        return
+    config, hosts = context.config, context.cloud.survey(leader, log_in=True).software
+    cause = f"{release} looks for its drivers in {move.directory}, and needs its own node packages"
+    if not config.upgrades_hosts:
+        if hosts:
+            yield Finding(
+                "drivers-move",
+                "after the cut, every operation on a VM would fail",
+                cause,
+                "Set hypervisors.upgrade to true. hypervisors.command can run your own "
+                "installation. Do not install the packages by hand: the present drivers would then "
+                "lose the state of vTPMs (docs/hypervisors.md).",
+            )
+        return
+    for name, software in hosts:
+        if isinstance(software, HostSoftware) and not software.is_front_end:
+            is_skipped = name in config.host_upgrade.skip
+            if is_skipped or not software.release:
+                yield Finding(
+                    "drivers-move",
+                    f"after the cut, every operation on the VMs of {name} would fail",
+                    f"{cause}; that host {'is skipped' if is_skipped else 'has no packages'}",
+                    "Let the rollout upgrade its packages. To do without that host: "
+                    + offer_losses([f"drivers:{name}"]),
+                    loss=f"drivers:{name}",
+                )

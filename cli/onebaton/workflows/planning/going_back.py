@@ -11,9 +11,9 @@ from onebaton.model.image import Image
 from onebaton.model.losses import offer_losses
 from onebaton.model.world import Member
 from onebaton.node.files import read_files
-from onebaton.rollback.downgrade.chain import Chain
-from onebaton.rollback.downgrade.step import Setting
+from onebaton.rollback.chain import Chain
 from onebaton.rollout.situation import Situation
+from onebaton.series.downgrade.step import Setting
 
 _REMOTES = "var/lib/one/remotes/"
 

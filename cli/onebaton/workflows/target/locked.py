@@ -11,7 +11,7 @@ from onebaton.image.lock import ImageLockError, LockedImage, locate_lock, read_l
 from onebaton.image.repository import is_local, public_url
 from onebaton.image.trial import run_trial
 from onebaton.model.image import Image
-from onebaton.model.zone import version_key
+from onebaton.series.versions import version_key
 from onebaton.util.lists import list_changes, name_some
 
 NAMED = 10

@@ -160,6 +160,7 @@ class Target:
             ),
             revoked=self.revoked.get(image.digest, ""),
             role=config.zone.role,
+            is_clone=config.clone is not None,
             syncs_hypervisors=config.syncs_drivers,
             has_web_interface=not WEB_PACKAGES.isdisjoint(config.image.packages),
         )

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from onebaton import shell
 from onebaton.node import oned_conf
 from onebaton.node.files import File, Files
+from onebaton.util import oned_syntax
 
 #: On a node. Only root can enter it.
 DIRECTORY = "/var/lib/onebaton/trial"
@@ -101,13 +102,13 @@ def make_files(own: Files, place: Place, login: Login) -> Files:
 
 def find_scheduler_problem(own: Files) -> str | None:
     """Why a front-end's scheduler cannot run in a sandbox; empty if the front-end has none."""
-    driver = oned_conf.find(oned_conf.parse(own[ONED_CONF].text, file="oned.conf"), "SCHED_MAD")
+    driver = oned_conf.find(oned_syntax.parse(own[ONED_CONF].text, file="oned.conf"), "SCHED_MAD")
     if driver is None:
         return None if _SCHED_CONF in own else ""
     return None if _places_by_rank(driver) else "the scheduler: only the placer rank can be tried"
 
 
-def _places_by_rank(driver: oned_conf.Statement) -> bool:
+def _places_by_rank(driver: oned_syntax.Statement) -> bool:
     """The other placers need programs that a sandbox lacks."""
     values = {key: value.text for key, value in reversed(driver.attributes)}
     placers = re.findall(r"(?:-p|--placer)[ =]*(\S+)", values.get("ARGUMENTS", ""))
@@ -136,7 +137,7 @@ def _remove_statements(text: str, names: Iterable[str]) -> str:
 
 
 def _make_oned_conf(text: str, place: Place, login: Login) -> str:
-    old = oned_conf.find(oned_conf.parse(text, file="oned.conf"), "DB")
+    old = oned_conf.find(oned_syntax.parse(text, file="oned.conf"), "DB")
     database = {key: value.text for key, value in old.attributes} if old else {}
     database |= {"BACKEND": "mysql", "SERVER": "127.0.0.1", "PORT": "3306", "CONNECTIONS": "5"}
     database |= {"USER": ACCOUNT, "PASSWD": login.password, "DB_NAME": login.database}
@@ -157,7 +158,7 @@ def _make_oned_conf(text: str, place: Place, login: Login) -> str:
 
 def _simulate_drivers(text: str) -> Iterator[str]:
     """The statements of a file. Each driver keeps its attributes, but gets another program."""
-    for statement in oned_conf.parse(text, file="oned.conf"):
+    for statement in oned_syntax.parse(text, file="oned.conf"):
         if statement.attribute("EXECUTABLE") is None:
             yield text[statement.start : statement.end]
             continue

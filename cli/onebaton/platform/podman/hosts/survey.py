@@ -9,6 +9,7 @@ from onebaton.config.podman import PodmanConfig, PodmanLink
 from onebaton.model.node import SshTarget
 from onebaton.node.access.answers import parse_or_raise
 from onebaton.node.access.ssh import Ssh
+from onebaton.series.catalogue import list_driver_directories
 
 TIMEOUT_S = 90.0
 
@@ -105,6 +106,7 @@ def survey_host(
     script = shell.script(
         "platform/podman/hosts/survey.sh",
         directories="\n".join(directories),
+        drivers=" ".join(list_driver_directories()),
         tools="arping sysctl nft" if has_router else "arping sysctl",
     )
     done = ssh.run(target_of(host), script, timeout_s=TIMEOUT_S, what="examining the host")

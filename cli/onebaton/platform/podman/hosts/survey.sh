@@ -1,11 +1,12 @@
 # shellcheck shell=bash
 # Print what a host offers to nodes, as key=value lines. Changes nothing.
 : "${directories?}"  # of the volumes, a line each
-: "${tools:?}"
+: "${tools:?}" "${drivers:?}"
 source ../../../node/inspection/datastores.sh
 
 yes_or_no() { if "${@:2}" &>/dev/null; then echo "$1=yes"; else echo "$1=no"; fi; }
 has() { command -v "$1" >/dev/null; }
+has_drivers() { for place in $drivers; do [ ! -d "$place/im" ] || return 0; done; false; }
 find_candidate() { apt-cache policy "$1" | sed -n -E 's/^ *Candidate: ([0-9]+:)?([0-9.]+).*/\2/p'; }
 # print_space KEY PATH: the device and the free space of the nearest directory that exists.
 print_space() {
@@ -51,7 +52,7 @@ print_space temporary /var/tmp
 
 yes_or_no selinux grep -x 1 /sys/fs/selinux/enforce
 echo "booleans_off=$(getsebool -a 2>/dev/null | awk '$3 == "off" { printf "%s ", $1 }' || true)"
-yes_or_no hypervisor test -d /var/tmp/one/im
+yes_or_no hypervisor has_drivers
 
 # A hypervisor has an interface for each VM.
 switches=" $(ovs-vsctl --timeout=5 list-br 2>/dev/null | xargs || true) "

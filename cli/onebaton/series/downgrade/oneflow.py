@@ -8,9 +8,9 @@ import json
 import re
 from typing import Any
 
-from onebaton.node import oned_conf
-from onebaton.rollback.downgrade.step import NewDatabase, Subject
-from onebaton.rollback.rows import Row, put
+from onebaton.series.downgrade.rows import Row, put
+from onebaton.series.downgrade.step import NewDatabase, Subject
+from onebaton.util import oned_syntax
 from onebaton.util.lists import grouped
 
 TYPES = ("100", "101")
@@ -68,14 +68,14 @@ def _as_list(value: object) -> list[object]:
 def _as_repaired(text: str) -> dict[str, list[object]] | None:
     """What ``service_roles.rb`` makes of a role's template: each name's values."""
 
-    def read(statement: oned_conf.Statement) -> object:
+    def read(statement: oned_syntax.Statement) -> object:
         if statement.value is not None:
             return statement.value.text
         return {name: value.text for name, value in statement.attributes}
 
     try:
-        return grouped((one.name, read(one)) for one in oned_conf.parse(text, file="a role"))
-    except oned_conf.ConfigSyntaxError:
+        return grouped((one.name, read(one)) for one in oned_syntax.parse(text, file="a role"))
+    except oned_syntax.ConfigSyntaxError:
         return None
 
 

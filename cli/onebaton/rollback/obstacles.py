@@ -4,10 +4,10 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 
 from onebaton.model.finding import Finding
-from onebaton.rollback.downgrade.chain import Chain
-from onebaton.rollback.downgrade.step import Feature, NewDatabase, Setting
+from onebaton.rollback.chain import Chain
 from onebaton.rollback.exemptions import name_item, offer
-from onebaton.rollback.rows import Row, select
+from onebaton.series.downgrade.rows import Row, select
+from onebaton.series.downgrade.step import Feature, NewDatabase, Setting
 from onebaton.util.lists import grouped
 from onebaton.zone.api import DONE
 

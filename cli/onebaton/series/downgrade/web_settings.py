@@ -1,7 +1,7 @@
 """Removes the settings that ``web_settings.rb`` has copied into the section FIREEDGE."""
 
-from onebaton.rollback.downgrade.step import Subject
-from onebaton.rollback.rows import Element, Row, remove
+from onebaton.series.downgrade.rows import Element, Row, remove
+from onebaton.series.downgrade.step import Subject
 
 _COPIED = ("LANG", "VIEWS", "DEFAULT_VIEW", "GROUP_ADMIN_VIEWS", "GROUP_ADMIN_DEFAULT_VIEW")
 #: Has the copies as ``NAME=VALUE;…``.

@@ -1,10 +1,10 @@
-"""The inverse of one migrator, as a file in ``releases/`` describes it."""
+"""The inverse of one migrator, as the file of a series describes it."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from onebaton.rollback.rows import Ref, Row
+from onebaton.series.downgrade.rows import Ref, Row
 
 #: The tables with quotas; the last has the default ones.
 QUOTAS = ("user_quotas", "group_quotas", "system_attributes")
@@ -77,7 +77,7 @@ class Setting:
 class Declared:
     """A difference that remains after the migrator has upgraded a converted row again.
 
-    :param paths: a regex for whole paths of :func:`~onebaton.rollback.rows.list_differences`.
+    :param paths: a regex for whole paths of ``rows.list_differences``.
     :param effect: for the report; empty if nothing of it is visible to users.
     :param omitted: an XPath of elements that are dropped whole. They are removed before the
         comparison, because the paths of their siblings depend on them.

@@ -8,7 +8,7 @@ from typing import NamedTuple, Self, TypeAlias
 
 from lxml import etree
 
-from onebaton.rollback import vnc_bitmap
+from onebaton.series.downgrade import vnc_bitmap
 from onebaton.util.lists import grouped
 
 Element: TypeAlias = etree._Element

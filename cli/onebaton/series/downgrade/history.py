@@ -1,7 +1,7 @@
 """Action numbers in a VM's history, which ``oned`` casts without a check."""
 
-from onebaton.rollback.downgrade.step import Convert, Declared, Subject
-from onebaton.rollback.rows import put, select
+from onebaton.series.downgrade.rows import put, select
+from onebaton.series.downgrade.step import Convert, Declared, Subject
 
 _NO_ACTION = 0
 UNKNOWN_ACTIONS = Declared(

@@ -1,16 +1,14 @@
 """The inverse steps between two releases, applied from the newest to the oldest. No I/O."""
 
-import importlib
-import pkgutil
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
-from onebaton.model.zone import version_key
 from onebaton.node.database import object_xml
-from onebaton.rollback.downgrade import releases
-from onebaton.rollback.downgrade.step import (
+from onebaton.series.catalogue import is_older_series, list_series
+from onebaton.series.downgrade.rows import Pair, Ref, Row, list_differences, remove, select
+from onebaton.series.downgrade.step import (
     Declared,
     Downgrade,
     Feature,
@@ -18,21 +16,17 @@ from onebaton.rollback.downgrade.step import (
     Setting,
     Subject,
 )
-from onebaton.rollback.rows import Pair, Ref, Row, list_differences, remove, select
+from onebaton.series.versions import version_key
 
-#: The newest first.
-STEPS: Sequence[Downgrade] = sorted(
-    (
-        importlib.import_module(f"{releases.__name__}.{module.name}").STEP
-        for module in pkgutil.iter_modules(releases.__path__)
-    ),
-    key=lambda step: version_key(step.newer),
-    reverse=True,
-)
 #: Each generation has its own servers.
 _SERVERS = Declared(("zone_pool",), "SERVER_POOL.*|STATE", "")
 #: For each object, by the release of the step that has found them.
 Annotations = Mapping[tuple[str, Ref], Sequence[str]]
+
+
+def _list_steps() -> list[Downgrade]:
+    """The newest first."""
+    return [series.downgrade for series in reversed(list_series()) if series.downgrade]
 
 
 @dataclass(frozen=True)
@@ -50,7 +44,7 @@ class Chain:
     @cached_property
     def steps(self) -> Sequence[Downgrade]:
         older, newer = version_key(self.older), version_key(self.newer)
-        return [step for step in STEPS if older < version_key(step.newer) <= newer]
+        return [step for step in _list_steps() if older < version_key(step.newer) <= newer]
 
     @property
     def is_complete(self) -> bool:
@@ -60,17 +54,17 @@ class Chain:
     @cached_property
     def features(self) -> Sequence[Feature]:
         """The features that the old release lacks. Some come without a migrator."""
-        return [one for step in STEPS for one in step.features if self._is_new(one.since)]
+        return [one for step in _list_steps() for one in step.features if self._is_new(one.since)]
 
     @property
     def settings(self) -> Sequence[Setting]:
-        return [one for step in STEPS for one in step.settings if self._is_new(one.since)]
+        return [one for step in _list_steps() for one in step.settings if self._is_new(one.since)]
 
     def _is_new(self, since: str) -> bool:
         key = version_key(since)
         if self.new_version and version_key(self.new_version) < key:
             return False
-        return version_key(self.old_version) < key and key[:2] <= version_key(self.newer)[:2]
+        return version_key(self.old_version) < key and not is_older_series(self.newer, since)
 
     def drops(self, row: Row) -> bool:
         return any(step.drops(row) for step in self.steps)

@@ -8,8 +8,8 @@ import json
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from onebaton.rollback.downgrade.step import NewDatabase, Subject
-from onebaton.rollback.rows import Ref, Row, put
+from onebaton.series.downgrade.rows import Ref, Row, put
+from onebaton.series.downgrade.step import NewDatabase, Subject
 from onebaton.util.lists import grouped
 
 #: The table of each kind of object, by FireEdge's name for it without punctuation.

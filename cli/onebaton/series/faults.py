@@ -1,39 +1,52 @@
-"""The known faults of OpenNebula's releases, according to ``faults.toml``."""
+"""A known fault of OpenNebula, and the objects that it affects."""
 
 import re
-import tomllib
 from dataclasses import dataclass, field
-from functools import cache
-from pathlib import Path
+from typing import Literal, NamedTuple
 from xml.etree.ElementTree import Element
 
-from pydantic import ConfigDict, TypeAdapter, with_config
+from onebaton.series.versions import numbers_of
 
-from onebaton.health.compatibility import numbers_of
-from onebaton.model.survey import Pool
+#: The pools that a selector can test, by the noun for their objects.
+Pool = Literal[
+    "host", "datastore", "network", "image", "VM", "VM template", "user", "group", "service"
+]
 
-_NO_OTHER_KEYS = ConfigDict(extra="forbid")
+
+class Unlisted(NamedTuple):
+    """The comma-separated values at ``path`` that no object of ``pool`` has at ``listing``."""
+
+    path: str
+    pool: Pool
+    listing: str
+    noun: str
 
 
-@with_config(_NO_OTHER_KEYS)
 @dataclass(frozen=True, slots=True)
 class Selector:
     """Selects objects of a pool by their XML.
 
     A test is a path of ElementTree, or several with `` | `` between them, and a regular
-    expression. It holds if the expression matches the whole text of an element, in any case.
+    expression. It holds if the expression matches the whole text of an element, in any case. The
+    ``TYPE`` of a datastore is 0 for images, 1 for system and 3 for backups.
 
     :param has: tests that must all hold.
     :param lacks: tests of which none may hold.
     :param part: the path of the elements that are tested. One of them must pass all tests.
+    :param min_age_s: since the object's ``STIME``.
+    :param unlisted: the object must have such a value.
     """
 
     pool: Pool
     has: dict[str, str]
     lacks: dict[str, str] = field(default_factory=dict)
     part: str = "."
+    min_age_s: int = 0
+    unlisted: Unlisted | None = None
 
-    def selects(self, element: Element) -> bool:
+    def selects(self, element: Element, now: float) -> bool:
+        if self.min_age_s and int(element.findtext("STIME") or now) > now - self.min_age_s:
+            return False
         return any(self._passes(part) for part in element.iterfind(self.part))
 
     def _passes(self, part: Element) -> bool:
@@ -41,7 +54,6 @@ class Selector:
         return has_all and not any(_holds(part, *test) for test in self.lacks.items())
 
 
-@with_config(_NO_OTHER_KEYS)
 @dataclass(frozen=True, slots=True)
 class Precondition(Selector):
     """Objects that a cloud must have for a fault to occur."""
@@ -49,18 +61,28 @@ class Precondition(Selector):
     at_least: int = 1
 
 
-@with_config(_NO_OTHER_KEYS)
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """A regression or an incompatible change. ``faults.toml`` describes the keys."""
+    """A regression or an incompatible change that harms an existing cloud.
+
+    :param id: a value of ``--accept-loss``: never change one.
+    :param first: the first release with the fault; ``fixed`` is the first later one without it.
+    :param effect: continues "with OpenNebula 7.4.0,".
+    :param verified: the evidence, and what is unverified.
+    :param affects: selects the objects that the message names.
+    :param provided: selects objects that must exist for the fault to apply.
+    :param backported: the first release of an earlier series that has it too.
+    :param for_clients: it is listed under what clients have to change; without ``affects``, only
+        there.
+    """
 
     id: str
     first: str
-    refuses: bool
     effect: str
     remedy: str
     source: str
     verified: str
+    refuses: bool = False
     affects: tuple[Selector, ...] = ()
     provided: tuple[Precondition, ...] = ()
     fixed: str | None = None
@@ -78,20 +100,6 @@ class Fault:
             return numbers_of(self.backported) <= numbers
         is_fixed = self.fixed is not None and numbers_of(self.fixed) <= numbers
         return numbers_of(self.first) <= numbers and not is_fixed
-
-
-def parse_faults(text: str) -> tuple[Fault, ...]:
-    return TypeAdapter(tuple[Fault, ...]).validate_python(tomllib.loads(text)["fault"])
-
-
-@cache
-def list_faults() -> tuple[Fault, ...]:
-    return parse_faults(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
-
-
-def list_new_faults(running: str, target: str) -> tuple[Fault, ...]:
-    """List the faults that the target release has and the running release lacks."""
-    return tuple(f for f in list_faults() if f.is_in(target) and not f.is_in(running))
 
 
 def _holds(element: Element, paths: str, pattern: str) -> bool:

@@ -1,1 +1,0 @@
-"""One file for each migrator, with its inverse as ``STEP``. ``chain.py`` finds them all."""

@@ -1,0 +1,1 @@
+"""What onebaton knows of each series of OpenNebula: one file in ``releases/`` for each."""
