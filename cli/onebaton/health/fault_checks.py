@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 
 from onebaton.config.inventory import is_accepted
-from onebaton.health.check import CloudInputs, cloud_check, seen
+from onebaton.health.check import CloudInputs, cloud_check, from_gate, seen
 from onebaton.health.fault_search import Impact, Matches
 from onebaton.model.finding import Finding, Verdict
 from onebaton.model.unknown_series import check_series
@@ -19,7 +19,7 @@ _READ_AGAIN = "Check that the leader answers `onevnet list` and `onevm list`, th
 @cloud_check("series-known", because="a new series may need steps that onebaton does not take")
 def series_known(case: CloudInputs) -> Iterator[Finding]:
     """Onebaton knows the series of the target release."""
-    for found in check_series(case.target):
+    for found in from_gate(check_series(case.target)):
         yield replace(found, verdict=Verdict.WARNING) if case.is_clone else found
     yield seen(f"OpenNebula {series_of(case.target)}")
 

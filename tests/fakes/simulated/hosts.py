@@ -113,7 +113,7 @@ class SimulatedHosts(FakeCloud):
             is_denied = (
                 find_moved_drivers(host.drivers, host.packages) and not host.has_former_rules
             )
-            insist(not is_denied or what == "disable", f"{host.name} would lose a vTPM's state")
+            insist(not is_denied or is_harmless, f"{host.name} would lose a vTPM's state")
 
     def survey(self, leader, *, log_in):
         found = {h.name: h.software if self._is_up(h) else Unknown("down") for h in self.hosts}

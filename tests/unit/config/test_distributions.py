@@ -8,7 +8,6 @@ from ruamel.yaml import YAML
 
 from onebaton.config.base import check_base
 from onebaton.config.distributions import (
-    CURRENT_RELEASE,
     baseline,
     choose_for_release,
     distributions,
@@ -124,7 +123,9 @@ def test_explicit_settings_are_baked(tmp_path, version, base, name, warnings):
     ("version", "repository", "name"),
     [
         ("6.10.0", None, "Debian 12"),
-        (CURRENT_RELEASE, None, "Debian 13"),
+        ("7.4.0", None, "Debian 13"),
+        ("7.5.80", "/srv/Debian/12", "Debian 12"),
+        ("7.8.0", None, "Debian 13"),
         ("7.0.1", "/srv/packages", "Debian 12"),
         ("7.0.2", "/srv/packages", "Debian 13"),
         ("7.0.0", "/srv/Debian/12", "Debian 12"),

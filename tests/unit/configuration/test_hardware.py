@@ -12,6 +12,7 @@ from onebaton.configuration import hardware
 from onebaton.configuration.changes import inherit
 from onebaton.configuration.hardware import FILE
 from onebaton.configuration.overlay.fetch import fetch_edits
+from onebaton.series.catalogue import list_series
 
 OLD = {FILE: 'OS = [\n  ARCH = "x86_64" ]\n\nNIC = [\n  MODEL = "virtio" ]\n\nMEMORY_SLOTS = 16\n'}
 NEW = {
@@ -59,7 +60,8 @@ def test_deleting_a_line_of_the_repository_takes_that_default():
 
 
 def test_the_repository_can_take_them_with_the_upgrade():
-    changes = {FILE: hardware.take(hardware.NEW_DEFAULTS)[FILE].text}
+    defaults = [one for series in reversed(list_series()) for one in series.new_defaults]
+    changes = {FILE: hardware.take(defaults)[FILE].text}
     assert read_new_settings(roll(Machine(OLD), "6.10.0", changes)) == TAKEN
 
 

@@ -253,6 +253,10 @@ def older_wanted(p: Patient) -> None:
     p.lab.desired = desired(of=image("6.8.0", schema=Schema("6.8.0", "6.8.0")))
 
 
+def unknown_series(p: Patient) -> None:
+    p.lab.desired = replace(p.lab.desired, image=replace(p.lab.desired.image, version="9.0.0"))
+
+
 def revoked(p: Patient) -> None:
     p.lab.desired = replace(p.lab.desired, revoked="its kernel has a hole")
 
@@ -414,7 +418,9 @@ def surveyed(survey: CloudSurvey | Unknown, target: str = "6.10.5") -> Callable[
 
 def with_objects(cloud: FakeCloud) -> Callable[[Patient], None]:
     def change(p: Patient) -> None:
-        p.faults = search_faults(partial(cloud.read_pool, None), running="6.10.0", target="7.4.0")
+        p.faults = search_faults(
+            partial(cloud.read_pool, None), running="7.0.2", target="7.4.0", now=0
+        )
 
     return change
 
@@ -557,6 +563,7 @@ CASES = [
     ("node-packages", surveyed(survey_of(kvm1=Unknown("refused"))), U, "refused"),
     ("hypervisor-drivers", surveyed(survey_of(kvm1=software(node="6.8.0"))), W, "kvm1"),
     ("hypervisor-upgrade", full_hypervisor, B, "/usr", "host-not-ready"),
+    ("series-known", unknown_series, B, "cannot judge", "series-unknown"),
     ("known-faults", with_objects(ACCESS_PORT), B, "tenant-blue"),
     ("known-faults", with_objects(FakeCloud(unreadable=("network",))), U, "timed out"),
 ]  # fmt: skip

@@ -307,7 +307,7 @@ def test_clients_are_told_of_this_clouds_faults_and_of_those_that_no_cloud_shows
         partial(cloud.read_pool, None), running="6.10.0", target="7.4.0", now=NOW
     )
     lines = list_client_changes(CloudInputs("6.10.0", "7.4.0", {}, Unknown(""), impacts))
-    assert [*lines] == [
+    assert sorted(lines) == [
         "fault:addresses-in-turn",
         "fault:host-move-lowers-quota-usage",
         "fault:ldap-passwords-not-decoded",
@@ -377,11 +377,11 @@ def test_a_pool_that_breaks_off_is_not_taken_for_complete():
         if pool == "VM":
             raise UnavailableError("timed out")
 
-    (found,) = judge_faults(search_faults(read, running="7.2.0", target="7.4.0"), "7.4.0")
+    (found,) = judge_faults(search_faults(read, running="7.2.0", target="7.4.0", now=NOW), "7.4.0")
     assert (found.id, found.verdict) == (TRUNK, Verdict.UNKNOWN)
 
 
 def test_what_was_found_refuses_although_another_pool_is_unread():
-    (found,) = find(FakeCloud(objects=ACCESS_PORT, unreadable=("VM",)))
+    (found,) = find(FakeCloud(objects=ACCESS_PORT, unreadable=("VM",)), running="7.0.2")
     assert found.verdict is Verdict.BLOCKER
     assert "timed out" in found.evidence

@@ -103,7 +103,7 @@ def test_a_spool_has_no_stamps_before_the_kill():
         (vm(BACKUP, RBD + INCREMENTS), "7.4.8 7.4.9", False),
         (vm(BACKUP, RBD + INCREMENTS), "7.4.9 7.4.0", True),
         (vm(BACKUP, RBD + INCREMENTS), "7.2.2 7.4.0", True),
-        (vm(BACKUP), "7.4.9 7.6.0", True),
+        (vm(BACKUP), "7.4.9 7.8.0", True),
         (vm(BACKUP), "7.4.9 7.4.9", False),
         (vm(BACKUP), "9.0.0 9.0.0", True),
         (vm(BACKUP), "7.4.0 ", True),
@@ -120,7 +120,7 @@ def test_what_is_waited_for(operation, releases, waits):
         ("7.4.9 7.4.9", ""),
         ("6.10.0 7.4.9", "7.4.9 is a patch .* a return to 6.10.0 waits for incremental"),
         ("7.4.9 7.4.0", "7.4.9 is a patch .* this leader change waits for incremental"),
-        ("7.4.0 7.6.0", "does not know OpenNebula 7.6.0: the leader change waits"),
+        ("7.4.0 7.8.0", "does not know OpenNebula 7.8.0: the leader change waits"),
     ],
 )
 def test_a_plan_names_its_fallback(releases, said):
@@ -129,7 +129,7 @@ def test_a_plan_names_its_fallback(releases, said):
 
 
 def test_the_plan_names_each_risk_of_a_patch_release():
-    assert {(one.states, one.traits) for one in limits.PATCH_RISKS} == {
+    assert {(one.states, one.traits) for one in limits.list_patch_risks()} == {
         ("BACKUP.*", ("rbd", "increments")),
         ("RESTORE", ("increments",)),
         ("SAVE_MIGRATE", ("host devices",)),

@@ -14,14 +14,14 @@ from onebaton.series.versions import numbers_of
 
 #: In these states a driver may log in to its own front-end, or have a hypervisor do so.
 _COPYING = "PROLOG.*|EPILOG.*|HOTPLUG(_(PROLOG|EPILOG|SAVEAS).*)?|DISK_RESIZE_UNDEPLOYED"
-#: How a plan names the operations of :func:`_list_patch_risks`.
+#: How a plan names the operations of :func:`list_patch_risks`.
 _RISKY = (
     "incremental backups on Ceph, restores of VMs with incremental backups, and cold migrations "
     "with PCI devices or NUMA nodes"
 )
 
 
-def _list_patch_risks() -> list[Misfit]:
+def list_patch_risks() -> list[Misfit]:
     """What patch releases have changed so that an earlier release damages a backup or a VM.
 
     A patch release that was not compared may do that again.
@@ -62,7 +62,7 @@ def fits(operation: Operation, release: str, successor: str) -> bool:
         or (one.is_mutual and old < numbers_of(one.since) <= new)
     ]
     if _may_have_unknown_results(release, successor):
-        misfits += _list_patch_risks()
+        misfits += list_patch_risks()
     return is_known(release, successor) and not any(
         re.fullmatch(one.states, operation.state) and operation.traits.issuperset(one.traits)
         for one in misfits
