@@ -127,8 +127,8 @@ def terminate(site: Site, vm: int) -> Request:
     return _act(site, "terminate", vm, "terminate-hard", DONE)
 
 
-def power_off(site: Site, vm: int) -> Request:
-    return _act(site, "power off", vm, "poweroff-hard", POWEROFF)
+def power_off(site: Site, vm: int, action: str = "poweroff-hard") -> Request:
+    return _act(site, "power off", vm, action, POWEROFF)
 
 
 def undeploy(site: Site, vm: int) -> Request:

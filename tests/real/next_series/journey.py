@@ -46,7 +46,7 @@ class Journey:
         site = PatientSite(self.site.estate)
         for vm in self.vms:
             site.write(vm)
-            site.complete(operations.power_off(site, vm))
+            site.complete(operations.power_off(site, vm, "poweroff"))
             if vm in self.tpms:
                 before, self.tpms[vm] = self.tpms[vm], self.read_tpm(vm)
                 assert before is None or self.tpms[vm] == (before[0], before[1] + 1)
