@@ -13,7 +13,7 @@ from tests.fakes.simulated.tool import running_zone
 from tests.simulation.test_plans import rehearse
 
 from onebaton.model.secret import Secret
-from onebaton.passwords.model import Account, digest_of
+from onebaton.passwords.model import Account, Login, digest_of
 
 OLD, NEW = Secret(PASSWORD), Secret("the-new-password")
 HOSTS = {f"z-a{number}": f"10.0.0.{10 + number}" for number in (1, 2, 3)}
@@ -44,7 +44,7 @@ class FakeLogins:
         return self.lagging.pop() if self.lagging and HOSTS["z-a3"] in endpoint else self.stored
 
     def read_login(self, host):
-        return self.files.get(host.name, OLD), host.name == "z-a1"
+        return Login("oneadmin", self.files.get(host.name, OLD), host.name == "z-a1")
 
     def write_login(self, host, _name, password, **_):
         self.files[host.name] = password
@@ -164,4 +164,11 @@ def test_no_server_may_miss_the_change(zone: Commands, use, user: str):
     zone.refused("password", user, "--yes", naming="another change is unfinished")
     assert zone.run("rollout") == 0, zone.err
     zone.refused("password", user, "--yes", naming="onebaton finalize")
+    assert logins == FakeLogins()
+
+
+def test_another_user_in_the_configuration_is_named_before_any_login(zone: Commands, use):
+    logins = use(FakeLogins())
+    zone.edit("credentials:", "credentials:\n    user: ada")
+    zone.refused("password", "oneadmin", "--yes", naming="zone.credentials is not that of oneadmin")
     assert logins == FakeLogins()

@@ -12,7 +12,7 @@ from onebaton.node.access.archives import read_archive
 from onebaton.node.adapter import NodeAdapter
 from onebaton.operations.objects import parse_service
 from onebaton.operations.service_rules import is_stable
-from onebaton.passwords.model import TOKEN_PREFIX, Account, digest_of
+from onebaton.passwords.model import TOKEN_PREFIX, Account, Login, digest_of
 from onebaton.zone.api import AUTHENTICATION, OneZone
 from onebaton.zone.pools import SERVICE_TYPE
 
@@ -27,12 +27,12 @@ class Logins(NodeAdapter):
 
     open_api: Callable[[Secret | None], OneZone]
 
-    def read_login(self, host: SshTarget) -> tuple[Secret, bool]:
-        """The password or token in the machine's ``one_auth``, and whether it has a virtual IP."""
+    def read_login(self, host: SshTarget) -> Login:
         script = self._script("passwords/read_login.sh")
         output = read_archive(self.ssh, host, script, f"reading one_auth on {host.name}")
         vips, _, login = output.decode().partition("\n")
-        return Secret(login.partition("\n")[0].partition(":")[2]), bool(vips)
+        user, _, password = login.partition("\n")[0].partition(":")
+        return Login(user, Secret(password), bool(vips))
 
     def write_login(self, host: SshTarget, name: str, password: Secret, *, is_final: bool) -> None:
         hooks_s = HOOKS_S if is_final else ""

@@ -33,6 +33,15 @@ class Account:
     token: Secret | None = None
 
 
+@dataclass(frozen=True, slots=True)
+class Login:
+    """The user and the password or token in a machine's ``one_auth``."""
+
+    user: str
+    password: Secret
+    has_vip: bool
+
+
 def digest_of(password: Secret) -> str:
     return hashlib.sha256(password.reveal().encode()).hexdigest()
 

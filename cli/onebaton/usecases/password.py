@@ -12,7 +12,7 @@ from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.model.secret import Secret
 from onebaton.model.world import Health, World
 from onebaton.passwords import steps
-from onebaton.passwords.model import USERS, Account, UserName, digest_of, require_valid
+from onebaton.passwords.model import USERS, Account, Login, UserName, digest_of, require_valid
 from onebaton.rollout.plan import Plan, Transition
 from onebaton.rollout.steps.step import Step
 from onebaton.views import ClosingNote, ReportView
@@ -51,14 +51,20 @@ def change_password(context: Context, user: UserName) -> ReportView:
 def _observe_as_servers(change: Change, context: Context) -> World:
     """The servers' own login is valid after every step, which neither password is."""
     answers = on_each(change.lock.hosts, context.logins.read_login).values()
-    found = [answer for answer in answers if isinstance(answer, tuple)]
+    found = [answer for answer in answers if isinstance(answer, Login)]
     if not found:
         raise RefusedError(
             "no front-end's one_auth can be read",
             resolution="Check the ssh access with `onebaton status`, and the former password in "
             "zone.credentials.password.",
         )
-    context.log_in(max(found, key=lambda answer: answer[1])[0])
+    login = max(found, key=lambda answer: answer.has_vip)
+    if login.user != context.config.zone.credentials.user:
+        raise RefusedError(
+            f"zone.credentials is not that of {login.user}",
+            resolution=f"For this command, name {login.user} and its new password there.",
+        )
+    context.log_in(login.password)
     return observe(context)
 
 
@@ -67,11 +73,13 @@ def _plan(change: Change, user: UserName, password: Secret, world: World) -> Pla
     logins, members, retry = context.logins, world.leader_first, change.resume_command
     refuse_if_any(world.zone.name, [*_check_zone(context, world)], retry_command=retry)
     accounts = [logins.read_account(member.server.endpoint, user_id) for member in members]
-    _require_usual(context, user, accounts[0])
+    _require_usual(user, accounts[0])
     left: list[Step] = []
     if user == "oneadmin":
         files = on_all([member.host for member in members], logins.read_login).values()
-        left += steps.list_oneadmin_steps(logins, accounts, [one for one, _ in files], password)
+        left += steps.list_oneadmin_steps(
+            logins, accounts, [one.password for one in files], password
+        )
     elif accounts[0].digest != digest_of(password):
         may_interrupt = context.options.interrupts_operations
         left.append(steps.SetServicePassword(logins, accounts[0], password, may_interrupt))
@@ -93,18 +101,14 @@ def _check_zone(context: Context, world: World) -> Iterator[Finding]:
                 "member-unhealthy",
                 f"{member.host.name} is not healthy, and would miss the change",
                 member.problem or "it does not answer over ssh, or has no leader",
-                "Start, unpark or replace it; see `onebaton status`.",
+                "Start, unpark or replace it; see `onebaton status`. Until the password has "
+                "changed, other commands need the former one in zone.credentials.password.",
             )
 
 
-def _require_usual(context: Context, user: UserName, account: Account) -> None:
+def _require_usual(user: UserName, account: Account) -> None:
     if account.driver != (driver := USERS[user][1]):
         raise RefusedError(
             f"{account.name} logs in by the driver {account.driver}, and not by {driver}",
             resolution="Change its credentials where that driver reads them.",
-        )
-    if user == "oneadmin" and account.name != context.config.zone.credentials.user:
-        raise RefusedError(
-            f"zone.credentials is not that of {account.name}",
-            resolution=f"For this command, name {account.name} and its new password there.",
         )
