@@ -154,6 +154,22 @@ def test_a_migrator_is_refused_if_it_needs_a_user_that_batches_lack(socket: Path
         copy.verify_empty_batch()
 
 
+def test_a_batch_has_the_routers_and_their_networks_however_many_there_are(socket: Path):
+    """The migrator to 7.6 reads them while it converts a router's VM."""
+    many = f"(oid INTEGER PRIMARY KEY, body TEXT) SELECT seq AS oid FROM seq_0_to_{SMALL_ROWS}"
+    contents = f"""CREATE TABLE vrouter_pool {many}; CREATE TABLE network_pool {many};
+        UPDATE network_pool SET body = '<VROUTERS></VROUTERS><AR><ID>1</ID></AR>';
+        UPDATE network_pool SET body = '<VROUTERS><ID>3</ID></VROUTERS>' WHERE oid = 7"""
+    with migrated_ahead(socket, contents) as copy:
+        copy.make_ready()
+        found = copy.session.rows(
+            f"SELECT COUNT(*) FROM `{NAMES.batch}`.vrouter_pool;"
+            f"SELECT oid FROM `{NAMES.batch}`.network_pool",
+            what="looking",
+        )
+        assert found == [(str(SMALL_ROWS + 1),), ("7",)]
+
+
 def labelled(labels: str) -> str:
     return f"'<VM><USER_TEMPLATE><LABELS><![CDATA[{labels}]]></LABELS></USER_TEMPLATE></VM>'"
 

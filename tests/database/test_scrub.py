@@ -26,6 +26,7 @@ CREATE TABLE zone_pool ({POOL}, UNIQUE(name));
 CREATE TABLE host_pool (oid INTEGER PRIMARY KEY, name VARCHAR(128), body MEDIUMTEXT,
   state INTEGER, {OWNED}, cid INTEGER);
 CREATE TABLE hook_pool ({POOL}, type INTEGER);
+CREATE TABLE pki (oid INTEGER PRIMARY KEY, ca_key MEDIUMTEXT);
 CREATE TABLE hook_log (hkid INTEGER, exeid INTEGER, timestamp INTEGER, rc INTEGER,
   body MEDIUMTEXT, PRIMARY KEY(hkid, exeid));
 CREATE TABLE schedaction_pool (oid INTEGER PRIMARY KEY, parent_id INTEGER, type VARCHAR(128),
@@ -112,6 +113,7 @@ INSERT INTO host_pool VALUES (3, 'h1', '<HOST><ID>3</ID><NAME>host-1.example</NA
   2, 0, 0, 1, 0, 0, 0);
 INSERT INTO hook_pool VALUES (0, 'h',
   '<HOOK><NAME>h</NAME><TEMPLATE><COMMAND>mail</COMMAND></TEMPLATE></HOOK>', 0, 0, 1, 0, 0, 1);
+INSERT INTO pki VALUES (0, 'the key of a CA');
 INSERT INTO hook_log VALUES (0, 0, 1, 0, '<HOOK_EXECUTION_RECORD/>');
 INSERT INTO schedaction_pool VALUES (0, 1, 'VM', '<SCHED_ACTION><TIME>17</TIME></SCHED_ACTION>',
   17, -1);
@@ -205,6 +207,7 @@ def test_unchanged_it_is_refused_for_all_there_is(copied):
         "document 3 (type 103) holds production data",
         "document 6 (type 121) holds production data",
         "logdb holds production data (2 rows)",
+        "pki holds production data (1 row)",
         "system_attributes holds production's Raft state (1 row)",
         "the copy has triggers",
     ):

@@ -11,6 +11,7 @@ from onebaton.rollback.chain import Chain
 from onebaton.series.downgrade.rows import Pair, Row, list_differences
 
 TO_6_10 = Chain("6.10.0", "7.4.0", "6.10.0")
+TO_7_4 = Chain("7.4.0", "7.6.0", "7.4.0")
 
 
 def convert(new: Row | None, old: Row | None = None, *others: Row, chain: Chain = TO_6_10):
@@ -34,6 +35,7 @@ def user(labels: object, oid: int = 7, gid: int = 1) -> Row:
 @pytest.mark.parametrize(
     ("older", "newer", "steps"),
     [
+        ("6.10.0", "7.6.0", 4),
         ("6.10.0", "7.4.0", 3),
         ("7.0.0", "7.4.0", 2),
         ("7.2.0", "7.4.0", 1),
@@ -85,6 +87,31 @@ def test_only_what_is_new_is_changed(table, new, old):
 def test_a_shorter_chain_keeps_what_its_release_knows():
     history = row("history", "<PLAN_ID>1</PLAN_ID><ACTION>61</ACTION>")
     assert convert(history, chain=Chain("7.2.0", "7.4.0", "7.2.0")) == history
+
+
+@pytest.mark.parametrize(
+    ("table", "only", "is_moved"),
+    [("vrouter_pool", "NO", True), ("vm_pool", "YES", True), ("vm_pool", "NO", False)],
+)
+def test_a_floating_address_returns_to_where_7_4_has_it(table, only, is_moved):
+    flags = f"<FLOATING_IP>yes</FLOATING_IP><FLOATING_ONLY>{only}</FLOATING_ONLY>"
+    new = row(
+        table, f"<TEMPLATE><NIC>{flags}<VROUTER_IP6>2001:db8::1</VROUTER_IP6></NIC></TEMPLATE>"
+    )
+    nic = convert(new, chain=TO_7_4).xml.find("TEMPLATE/NIC")
+    found = [nic.findtext(name) for name in ("IP6", "VROUTER_IP6")]
+    assert found == (["2001:db8::1", None] if is_moved else [None, "2001:db8::1"])
+
+
+def test_a_key_that_7_6_has_encrypted_is_not_given_to_7_4():
+    def store(key: str) -> Row:
+        name = "RESTIC_S3_SECRET_ACCESS_KEY"
+        return row("datastore_pool", f"<TEMPLATE><{name}>{key}</{name}></TEMPLATE>")
+
+    assert convert(store("clear"), store("clear"), chain=TO_7_4) == store("clear")
+    with pytest.raises(ValueError, match="has encrypted") as refused:
+        convert(store("cipher"), store("clear"), chain=TO_7_4)
+    assert "cipher" not in str(refused.value)
 
 
 def test_latin1_stays_latin1():

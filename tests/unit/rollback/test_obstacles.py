@@ -7,6 +7,7 @@ from onebaton.rollback.chain import Chain
 from onebaton.rollback.obstacles import Obstacles
 
 TO_6_10 = Obstacles(Chain("6.10.0", "7.4.0", "6.10.0"), {"tm/local", "auth/saml"})
+TO_7_4 = Obstacles(Chain("7.4.0", "7.6.0", "7.4.0", "7.5.80"), ())
 QINQ = "<VN_MAD>802.1Q</VN_MAD><TEMPLATE><CVLANS>5-7</CVLANS></TEMPLATE>"
 TRUNK = "<VN_MAD>bridge</VN_MAD><TEMPLATE><VLAN_TAGGED_ID>5-7</VLAN_TAGGED_ID></TEMPLATE>"
 #: The kind, the table, the path, a value that uses the feature, and one that does not.
@@ -41,6 +42,12 @@ CASES = [
     ("missing-driver", "datastore_pool", "TM_MAD", "local", "ssh"),
     ("missing-driver", "user_pool", "AUTH_DRIVER", "saml", "ldap"),
 ]
+CASES_OF_7_6 = [
+    ("port-mirror", "network_pool", "TEMPLATE", "<MIRROR><MIRROR_ID>0</MIRROR_ID></MIRROR>", ""),
+    ("vrrp-rule", "secgroup_pool", "TEMPLATE/RULE/PROTOCOL", "vrrp", "TCP"),
+    ("pcie-switch", "vm_pool", "TEMPLATE/PCI/SWITCH", "gpus", ""),
+    ("oneform-format", "document_pool", "TYPE", "103", "400"),
+]
 
 
 def make(table: str, path: str, value: str, **columns: object):
@@ -50,19 +57,22 @@ def make(table: str, path: str, value: str, **columns: object):
     return row(table, value + rest, **columns)
 
 
-@pytest.mark.parametrize(("kind", "table", "path", "used", "unused"), CASES)
-def test_a_feature_is_named_only_if_it_is_used(kind, table, path, used, unused):
+@pytest.mark.parametrize(
+    ("obstacles", "case"),
+    [*((TO_6_10, case) for case in CASES), *((TO_7_4, case) for case in CASES_OF_7_6)],
+)
+def test_a_feature_is_named_only_if_it_is_used(obstacles, case):
+    kind, table, path, used, unused = case
     using = make(table, path, used)
-    assert [(one.id, one.subjects) for one in TO_6_10.find(using, Rows())] == [
-        (kind, (str(using),))
-    ]
-    assert any(marker in using.text("body") for marker in TO_6_10.markers[table])
-    assert not [*TO_6_10.find(make(table, path, unused), Rows())]
+    found = obstacles.find(using, Rows())
+    assert [(one.id, one.subjects) for one in found] == [(kind, (str(using),))]
+    assert any(marker in using.text("body") for marker in obstacles.markers[table])
+    assert not [*obstacles.find(make(table, path, unused), Rows())]
 
 
 def test_every_feature_has_a_case():
-    tested = {"ceph-qcow2-chain", *(case[0] for case in CASES)}
-    assert {feature.id for feature in TO_6_10.chain.features} <= tested
+    tested = {"ceph-qcow2-chain", *(case[0] for case in (*CASES, *CASES_OF_7_6))}
+    assert {one.id for to in (TO_6_10, TO_7_4) for one in to.chain.features} <= tested
 
 
 def test_a_terminated_vm_is_no_obstacle():

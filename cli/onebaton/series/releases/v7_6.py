@@ -69,7 +69,7 @@ _BACK = Downgrade(
             markers=("<SWITCH>",),
         ),
         Feature(
-            *("oneform-7.6", _BETA, "has the format of OneForm 7.6", ("document_pool",)),
+            *("oneform-format", _BETA, "has the format of OneForm 7.6", ("document_pool",)),
             "TYPE[. = 103 or . = 104]",
             "Delete the provision or provider (`oneprovision delete`, `oneprovider delete`).",
             markers=("<TYPE>103<", "<TYPE>104<"),
