@@ -154,20 +154,20 @@ def test_a_migrator_is_refused_if_it_needs_a_user_that_batches_lack(socket: Path
         copy.verify_empty_batch()
 
 
-def test_a_batch_has_the_routers_and_their_networks_however_many_there_are(socket: Path):
-    """The migrator to 7.6 reads them while it converts a router's VM."""
-    many = f"(oid INTEGER PRIMARY KEY, body TEXT) SELECT seq AS oid FROM seq_0_to_{SMALL_ROWS}"
+@pytest.mark.parametrize(("schema", "prefix"), [("7.6.0", "64"), ("7.4.0", "48")])
+def test_a_routers_vm_follows_its_network_if_the_migrator_reads_that(socket: Path, schema, prefix):
+    many = f"(oid INTEGER PRIMARY KEY, body TEXT, v TEXT) SELECT seq oid FROM seq_0_to_{SMALL_ROWS}"
     contents = f"""CREATE TABLE vrouter_pool {many}; CREATE TABLE network_pool {many};
-        UPDATE network_pool SET body = '<VROUTERS></VROUTERS><AR><ID>1</ID></AR>';
-        UPDATE network_pool SET body = '<VROUTERS><ID>3</ID></VROUTERS>' WHERE oid = 7"""
-    with migrated_ahead(socket, contents) as copy:
-        copy.make_ready()
-        found = copy.session.rows(
-            f"SELECT COUNT(*) FROM `{NAMES.batch}`.vrouter_pool;"
-            f"SELECT oid FROM `{NAMES.batch}`.network_pool",
-            what="looking",
-        )
-        assert found == [(str(SMALL_ROWS + 1),), ("7",)]
+        CREATE TABLE vm_pool {many};
+        UPDATE vm_pool SET body = '<VROUTER_ID>3</VROUTER_ID>' WHERE oid = 5;
+        UPDATE network_pool SET body = '<VROUTERS><ID>3</ID></VROUTERS>', v = 48 WHERE oid = 7"""
+    migration = f"""UPDATE local_db_versioning SET version = '{schema}';
+        UPDATE vm_pool SET v = (SELECT v FROM network_pool WHERE oid = 7) WHERE oid = 5"""
+    with migrated_ahead(socket, contents, migration) as copy:
+        copy.session.change("UPDATE network_pool SET v = 64 WHERE oid = 7", what="writing")
+        copy.apply_batch()
+        found = copy.session.rows("SELECT v FROM one.vm_pool WHERE oid = 5", what="looking")
+        assert found == [(prefix,)]
 
 
 def labelled(labels: str) -> str:

@@ -105,8 +105,8 @@ class Series:
     :param messages: of the VM, datastore and marketplace drivers, separated by blanks.
     :param harmless: they apply only to a zone of an earlier series.
     :param key_tables: they hold private keys. In a clone they are empty, and ``oned`` refills them.
-    :param migrated_with: the rows that its migrator reads while it converts other rows, as a
-        condition in SQL for each table.
+    :param interdependent: the rows that its migrator cannot convert one by one, as a condition in
+        SQL for each table. Each batch of a stand-by migrates them all.
     :param downgrade: undoes its migrator.
     """
 
@@ -125,7 +125,7 @@ class Series:
     harmless: Sequence[Harmless] = ()
     faults: Sequence[Fault] = ()
     key_tables: Sequence[str] = ()
-    migrated_with: Mapping[str, str] = field(default_factory=dict)
+    interdependent: Mapping[str, str] = field(default_factory=dict)
     downgrade: Downgrade | None = None
 
     @property

@@ -45,7 +45,7 @@ from onebaton.node.migration.change_log import (
 from onebaton.node.migration.new_nodes import NewNodes
 from onebaton.node.raft.raft_log import LOCAL_TABLES, OWN_ATTRIBUTE
 from onebaton.node.raft.row_sync import MariaDbReader
-from onebaton.series.catalogue import list_series
+from onebaton.series.catalogue import list_crossed
 from onebaton.zone.api import DOCUMENT_TYPE
 
 #: The migrator's own tables: never transferred, and whole in each batch.
@@ -167,7 +167,7 @@ class Premigration:
             return
         whole = small if with_all_users else small - FIRST_USERS.keys()
         (tables,) = read_tables(self.session, names.replica)
-        always = (FIRST_USERS, labels.LISTING, *(one.migrated_with for one in list_series()))
+        always = (FIRST_USERS, labels.LISTING, self._list_interdependent())
         what = "creating the next batch's database"
         self.session.rows(_DUMP_SETTINGS, what=what)
         statements = [
@@ -219,7 +219,7 @@ class Premigration:
             # CREATE and DROP commit implicitly; a repeated run skips what is done.
             self.session.rows(";\n".join(statements), what=what)
         put = [*self._put_changed(changed, result), *self._put_new(replica, result)]
-        put += labels.put_lists_sql(names, result)
+        put += [*labels.put_lists_sql(names, result), *self._put_interdependent(result)]
         self._commit([*put, *self._use_notes(tables, opened, used)], what)
         return {table.name: opened[table.name] for table in changed}, seconds
 
@@ -272,6 +272,22 @@ class Premigration:
         if any(table.name == ZONES for table in fitting):
             put += self._keep_own_list()
         return put
+
+    def _list_interdependent(self) -> dict[str, str]:
+        """The rows that these migrators convert together, as a condition for each table."""
+        read = "SELECT version FROM `{}`.local_db_versioning ORDER BY oid DESC LIMIT 1"
+        statements = ";\n".join(map(read.format, (self.names.replica, self.names.migrated)))
+        (old,), (new,) = self.session.rows(statements, what="reading the schemas' versions")
+        return {t: rows for one in list_crossed(old, new) for t, rows in one.interdependent.items()}
+
+    def _put_interdependent(self, result: Tables) -> Iterator[str]:
+        """A change of one of these rows may change the others' result."""
+        for name, rows in self._list_interdependent().items():
+            columns = identifiers(result[name].names)
+            yield (
+                f"REPLACE INTO `{self.names.migrated}`.`{name}` ({columns}) "
+                f"SELECT {columns} FROM `{self.names.batch}`.`{name}` WHERE {rows}"
+            )
 
     def _keep_own_list(self) -> list[str]:
         """Statements that put this node's own server list and state back into its zone's row."""

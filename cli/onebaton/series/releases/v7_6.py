@@ -10,10 +10,11 @@ from onebaton.series.downgrade.step import (
     Subject,
 )
 from onebaton.series.faults import Fault, Selector
-from onebaton.series.model import MovedDrivers, Series, Systems
+from onebaton.series.model import Harmless, MovedDrivers, Series, Systems
 
 _BETA = "7.5.80"
 _FLOATING = "TEMPLATE/NIC[re:test(FLOATING_IP, '^yes$', 'i')]"
+_MOVED = "A floating IPv6 address moves. The context, which a guest reads, is compared."
 _S3_KEY = "TEMPLATE/RESTIC_S3_SECRET_ACCESS_KEY"
 
 
@@ -126,9 +127,14 @@ SERIES = Series(
         "/var/lib/one-remotes",
         ("vgpu", "vtpm_setup", "vnm/tproxy", "vnm/ip_netns_exec"),
     ),
+    harmless=(
+        Harmless(("VM/TEMPLATE/NIC/IP6",), _MOVED, new=""),
+        Harmless(("VM/TEMPLATE/NIC/VROUTER_IP6*",), _MOVED, old=""),
+    ),
     faults=_FAULTS,
     key_tables=("pki", "pki_issued"),
-    migrated_with={
+    interdependent={
+        "vm_pool": "body LIKE '%<VROUTER_ID>%'",
         "vrouter_pool": "TRUE",
         "network_pool": "body LIKE '%<VROUTERS>%<ID>%</VROUTERS>%'",
     },
