@@ -49,7 +49,8 @@ class Journey:
             site.complete(operations.power_off(site, vm, "poweroff"))
             if vm in self.tpms:
                 before, self.tpms[vm] = self.tpms[vm], self.read_tpm(vm)
-                assert before is None or self.tpms[vm] == (before[0], before[1] + 1)
+                is_kept = before is None or self.tpms[vm] == (before[0], before[1] + 1)
+                assert is_kept, f"the vTPM of VM {vm} went from {before} to {self.tpms[vm]}"
             site.complete(operations.resume(site, vm))
 
     def read_tpm(self, number: int) -> tuple[str, int]:
@@ -84,7 +85,7 @@ class Journey:
         assert [found.count("\n") for found in hosts.on_each(agents)] == [0, 0]
         self.power_cycle()
         assert self.list_refusals() == ["", ""]
-        assert [host_of(self.site.read("vm", vm)) for vm in self.vms[:2]] == [0, 1]
+        assert {host_of(self.site.read("vm", vm)) for vm in self.vms} == {0, 1}
         require_intact(self.site)
         self.administrator.onebaton("verify")
 

@@ -88,6 +88,6 @@ def test_second_cut_over_and_finalize(journey: Journey, administrator: Administr
 def test_the_check_notices_a_lost_state(journey: Journey):
     """With the packages' own rules, the former drivers would be refused like this."""
     journey.hosts.sh(0, "sed -i 's,/usr/libexec/one/vtpm_setup,/none/vtpm_setup,' /etc/sudoers.d/*")
-    with pytest.raises(AssertionError, match="before"):
+    with pytest.raises(AssertionError, match="the vTPM of VM"):
         journey.power_cycle()
     assert "vtpm_setup" in journey.list_refusals()[0]
