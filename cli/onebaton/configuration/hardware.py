@@ -20,7 +20,7 @@ FILE = "etc/one/vmm_exec/vmm_exec_kvm.conf"
 _SYNTAX = Statements("vmm_exec_kvm.conf")
 
 
-def _key_of(default: NewDefault) -> Key:
+def key_of(default: NewDefault) -> Key:
     return Key(default.section, "", default.attribute)
 
 
@@ -28,7 +28,7 @@ def list_new_defaults(edited: Edited, target: str) -> list[NewDefault]:
     """List the defaults that an upgrade would bring, unless the operator has set them."""
     own = read_values(_SYNTAX, edited.present.get(FILE))
     crossed = list_crossed(edited.version, target) if version_key(edited.version) else []
-    return [one for s in reversed(crossed) for one in s.new_defaults if _key_of(one) not in own]
+    return [one for s in reversed(crossed) for one in s.new_defaults if key_of(one) not in own]
 
 
 def keep_hardware(files: Files, fresh: Files, defaults: Iterable[NewDefault]) -> Files:
@@ -37,15 +37,15 @@ def keep_hardware(files: Files, fresh: Files, defaults: Iterable[NewDefault]) ->
         return files
     text = file.text
     for default in defaults:
-        if _SYNTAX.read(text).get(_key_of(default)) == default.value:
-            text = _SYNTAX.write(text, _key_of(default), None)
+        if _SYNTAX.read(text).get(key_of(default)) == default.value:
+            text = _SYNTAX.write(text, key_of(default), None)
     return files if text == file.text else {**files, FILE: file.with_text(text)}
 
 
 def list_undeclared(overlay: Overlay, edited: Edited, target: str) -> list[NewDefault]:
     """The new defaults that the repository neither keeps out nor takes. Nodes get none of them."""
     declared = read_changes(_SYNTAX, overlay.get(FILE), {})
-    return [one for one in list_new_defaults(edited, target) if _key_of(one) not in declared]
+    return [one for one in list_new_defaults(edited, target) if key_of(one) not in declared]
 
 
 def declare_hardware(overlay: Overlay, edited: Edited, target: str) -> Overlay:
@@ -66,7 +66,7 @@ def take(defaults: Iterable[NewDefault]) -> Overlay:
     """The file of a repository that asks for these defaults."""
     text = ""
     for default in defaults:
-        text = _SYNTAX.write(text, _key_of(default), default.value)
+        text = _SYNTAX.write(text, key_of(default), default.value)
     return {FILE: Entry(text)} if text else {}
 
 
@@ -74,6 +74,6 @@ def describe_kept(overlay: Overlay, edited: Edited, target: str) -> Iterator[Con
     for default in list_undeclared(overlay, edited, target):
         yield ConfigChange(
             f"/{FILE}",
-            f'without the new default {_key_of(default)} = "{default.value}", which would give VMs '
+            f'without the new default {key_of(default)} = "{default.value}", which would give VMs '
             f"{default.effect}; `onebaton inventory --fetch` records that in the repository",
         )

@@ -241,7 +241,7 @@ def _describe_effect(row: EffectRow, defaults: Sequence[NewDefault]) -> Assessme
         if row.id == default.effect_id:
             remedy = (
                 "A rollout by onebaton prevents that. After an upgrade in place, remove "
-                f"{default.key} from /{hardware.FILE} before any VM boots."
+                f"{hardware.key_of(default)} from /{hardware.FILE} before any VM boots."
             )
             return AssessmentRow(row.id, False, row.what, row.evidence, remedy)
     return AssessmentRow(row.id, not row.is_warning, row.what, row.evidence, row.remedy)

@@ -3,6 +3,7 @@
 import re
 import time
 from collections.abc import Iterator
+from contextlib import nullcontext, suppress
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
 
@@ -58,11 +59,14 @@ def boot(cloud: Cloud, vm_id: int, owner: str) -> list[Element]:
             continue
         if len(acted_in) == MAX_ACTIONS:
             break
+        # oned stores the next history record before the next state, so it may be acting already.
+        is_repeated = any(state == earlier for earlier, _ in acted_in)
         acted_in.add((state, sequence))
-        if state == "PENDING":
-            deploy(cloud, vm)
-        else:
-            cloud.call("vm.action", _TOWARDS_BOOT[state], vm_id, user=owner)
+        with suppress(TrialError) if is_repeated else nullcontext():
+            if state == "PENDING":
+                deploy(cloud, vm)
+            else:
+                cloud.call("vm.action", _TOWARDS_BOOT[state], vm_id, user=owner)
     raise TrialError(vm.findtext("USER_TEMPLATE/ERROR") or f"the VM stays in the state {state}")
 
 
