@@ -3,7 +3,7 @@
 import pytest
 from tests.real.administrator import CHANGES, Administrator
 from tests.real.estate import HAND_BUILT, CloneEstate
-from tests.real.next_series.journey import FORMER, MOVED, Journey
+from tests.real.next_series.journey import FORMER, MOVED, RULES, Journey
 from tests.real.on_files.users import work
 from tests.real.on_files.using import adopt_as_hosts
 from tests.real.packages import NEXT
@@ -37,6 +37,7 @@ def test_cut_over(journey: Journey):
 
 
 def test_finalize(journey: Journey, administrator: Administrator):
+    assert all(RULES in found for found in journey.list_rules())
     administrator.onebaton("finalize", "--yes")
     assert journey.list_rules() == ["", ""]
     journey.require_hosts(NEXT, NEXT, MOVED)

@@ -1,4 +1,4 @@
-"""7.4.0 to 7.6, back, and there again. Each test starts from the result of the previous one."""
+"""7.4.0 to 7.6 and back. Each test starts from the result of the previous one."""
 
 import pytest
 from tests.real.administrator import REFUSED, Administrator
@@ -56,11 +56,6 @@ def test_before_the_cut(journey: Journey, administrator: Administrator):
     journey.require_hosts(NEXT, FROM, FORMER)
 
 
-def test_after_abort(journey: Journey, administrator: Administrator):
-    administrator.onebaton("abort", "--yes")
-    journey.require_hosts(NEXT, FROM, FORMER)
-
-
 def test_cut_over(journey: Journey):
     journey.change_leader("cut-over", "rollout", led_by=[HAND_BUILT, "a"], release=NEXT)
     journey.require_hosts(NEXT, NEXT, MOVED)
@@ -77,17 +72,13 @@ def test_roll_back(journey: Journey):
     assert read_addresses(site, "IP6", "old-router", "new-router") == addresses
 
 
-def test_second_cut_over_and_finalize(journey: Journey, administrator: Administrator):
-    journey.change_leader("second cut-over", "rollout", led_by=[HAND_BUILT, "a"], release=NEXT)
-    assert all(RULES in found for found in journey.list_rules())
-    administrator.onebaton("finalize", "--yes")
-    assert journey.list_rules() == ["", ""]
-    journey.require_hosts(NEXT, NEXT, MOVED)
+def test_after_abort(journey: Journey, administrator: Administrator):
+    administrator.onebaton("abort", "--yes")
+    journey.require_hosts(NEXT, FROM, FORMER)
 
 
-def test_the_check_notices_a_lost_state(journey: Journey):
-    """With the packages' own rules, the former drivers would be refused like this."""
-    journey.hosts.sh(0, "sed -i 's,/usr/libexec/one/vtpm_setup,/none/vtpm_setup,' /etc/sudoers.d/*")
-    with pytest.raises(AssertionError, match="the vTPM of VM"):
+def test_with_the_packages_rules_alone_the_state_is_lost(journey: Journey):
+    journey.hosts.sh(0, f"rm {RULES}")
+    with pytest.raises(AssertionError, match="the vTPM of VM 0"):
         journey.power_cycle()
-    assert "vtpm_setup" in journey.list_refusals()[0]
+    assert f"{FORMER}/vtpm_setup" in journey.list_refusals()[0]
