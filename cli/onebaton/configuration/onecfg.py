@@ -32,7 +32,7 @@ find -H etc/one var/lib/one/remotes/etc -type f ! -name '*.onebaton-*' -print0 2
   tar -c -f - --hard-dereference --null -T - || [ "${PIPESTATUS[1]}" = 0 ]"""
 _VERSION = "var/lib/one/remotes/VERSION"
 _STOCK, _EDITED = "stock/", "edited/"
-_ENTRY = re.compile(r"^- name: *'?/([^'\n]+)'?\n +class: *(\S+)", re.MULTILINE)
+_ENTRY = re.compile(r"^- name: *'?/([^'\n]+)'?\n(?: .*\n)*? +class: *(\S+)", re.MULTILINE)
 #: ``onecfg`` moves only some settings of this file (docs/opennebula.md, "Configuration files").
 SCHEDULER, RANK = "etc/one/sched.conf", "etc/one/schedulers/rank.conf"
 _UNITED = (

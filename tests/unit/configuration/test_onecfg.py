@@ -99,3 +99,13 @@ def test_a_failure_names_the_file_and_quotes_no_setting():
         onecfg.rebase(EDITED, {GATE}, {"failed": File(log.encode())}, IMAGE)
     assert caught.value.details[:2] == (f"/{GATE} failed", "error: PatchValueNotFound")
     assert "made-up" not in repr(caught.value.details)
+
+
+def test_a_class_is_found_behind_the_other_keys_of_its_own_entry():
+    listed = (
+        "- name: /etc/one/other.conf\n  unknown: true\n"
+        "- name: /etc/one/oned.conf\n  packages: [opennebula]\n  class: Augeas::ONE\n"
+    )
+    image = {onecfg.FILE_LIST: File(listed.encode())}
+    found = [onecfg.find_class(f"etc/one/{name}.conf", image) for name in ("oned", "other")]
+    assert found == ["Augeas::ONE", ""]
