@@ -127,3 +127,8 @@ def test_wrong_settings_cost_no_bake_and_no_clone(
         assert zone.run(*words, "--version", "7.4.0") != 0
         assert problem in zone.err
     assert (done, cloning.clones.find_clones(zone.store)) == ([], (before,))
+
+
+def test_a_clone_of_an_unknown_series_says_what_cannot_be_judged(zone: Commands):
+    assert plan(zone, "create", "--version", "9.2.0").version == "9.2.0"
+    assert "warning: onebaton does not know OpenNebula 9.2" in zone.err

@@ -3,6 +3,7 @@
 import json
 import re
 import sys
+from dataclasses import replace
 
 import pytest
 from tests.fakes.cloud import FakeCloud
@@ -18,7 +19,9 @@ from onebaton.config.distributions import baseline, choose_for_release
 from onebaton.config.packages import is_removed
 from onebaton.errors import RefusedError
 from onebaton.main import main
+from onebaton.model.world import World
 from onebaton.rollback.chain import Chain
+from onebaton.rollout.bootstrap import plan_bootstrap
 from onebaton.series import catalogue, releases
 
 INVENTED = image("9.2.0", schema=NEXT_SCHEMA)
@@ -89,6 +92,11 @@ def test_without_the_file_no_new_zone_gets_it():
     with pytest.raises(RefusedError) as refused:
         Tool(cluster, desired(3, of=INVENTED)).bootstrap()
     assert (UNKNOWN in refused.value.summary, cluster.machines) == (True, {})
+
+
+def test_without_the_file_a_clone_gets_it():
+    goal = replace(desired(1, of=INVENTED), is_clone=True)
+    assert plan_bootstrap(goal, World.without_zone()).steps
 
 
 def test_without_the_file_a_rehearsal_says_what_it_cannot_judge(zone: Commands):
