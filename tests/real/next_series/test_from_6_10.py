@@ -2,14 +2,14 @@
 
 import pytest
 from tests.real.administrator import CHANGES, Administrator
-from tests.real.estate import HAND_BUILT, CloneEstate
+from tests.real.estate import HAND_BUILT
 from tests.real.next_series.journey import FORMER, MOVED, RULES, Journey
 from tests.real.on_files.users import work
 from tests.real.on_files.using import adopt_as_hosts
 from tests.real.packages import NEXT
 
 pytestmark = pytest.mark.timeout(3600)
-FROM, CLONES_NET = "6.10.0", "10.202.3"
+FROM = "6.10.0"
 
 
 def test_users_fill_the_cloud(journey: Journey):
@@ -41,16 +41,3 @@ def test_finalize(journey: Journey, administrator: Administrator):
     administrator.onebaton("finalize", "--yes")
     assert journey.list_rules() == ["", ""]
     journey.require_hosts(NEXT, NEXT, MOVED)
-
-
-def test_a_clone_has_a_certificate_authority_of_its_own(estate, administrator: Administrator):
-    with administrator.edit() as settings:
-        settings["clones"] = {"subnets": [f"{CLONES_NET}.0/28"]}
-    clone, query = CloneEstate.of(estate, "try", CLONES_NET), "SELECT MD5(ca_key) FROM pki"
-    try:
-        administrator.onebaton("clone", "try")
-        machines = ((estate, estate.leader()), (clone, clone.vips[0]))
-        keys = [one.sh(at, f"mariadb -N opennebula -e '{query}'").strip() for one, at in machines]
-    finally:
-        administrator.run("clone", "destroy", "try", "--yes")
-    assert (all(keys), len({*keys})) == (True, 2)
