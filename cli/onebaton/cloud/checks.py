@@ -110,7 +110,8 @@ _MESSAGES = {
 #: These items have a cause of their own.
 _REMEDIES = {
     **{
-        f"reference:port:{port}": f"{describe_removal(package)}: point its proxy at that port."
+        f"reference:port:{port}": f"{describe_removal(package)}: point its proxy at FireEdge's "
+        "port 2616."
         for port, package in list_removed_ports().items()
     },
     f"raft-port:{GRPC_PORT}": f"{_MESSAGES['raft-port'][1]} Also check GRPC_PORT and "

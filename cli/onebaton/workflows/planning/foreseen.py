@@ -87,7 +87,7 @@ def _check_moved_drivers(context: Context, leader: Member, release: str) -> Iter
                     "drivers-move",
                     f"after the cut, every operation on the VMs of {name} would fail",
                     f"{cause}; that host {'is skipped' if is_skipped else 'has no packages'}",
-                    "Let the rollout upgrade its packages. To do without that host: "
-                    + offer_losses([f"drivers:{name}"]),
+                    "Take it out of hypervisors.skip, or install the running release's node "
+                    "package there. To do without that host: " + offer_losses([f"drivers:{name}"]),
                     loss=f"drivers:{name}",
                 )
