@@ -28,8 +28,8 @@ from onebaton.model.zone import (
     Zone,
 )
 
-#: A database's position in Raft's log, and ``CHECKSUM TABLE`` of each of its tables there.
-Checksums = tuple[LogPosition, dict[str, int | None]]
+#: A database's position in Raft's log, and the checksum of each of its tables there.
+Checksums = tuple[LogPosition, dict[str, int]]
 
 
 class Clock(Protocol):
@@ -570,7 +570,7 @@ class Copies(Protocol):
         """
 
     def replica_checksums(self, host: SshTarget) -> Checksums:
-        """``CHECKSUM TABLE`` of the replica, as ``FrontEndRaft.table_checksums``."""
+        """The checksums of the replica, as ``FrontEndRaft.table_checksums``."""
 
     def mark_complete(self, host: SshTarget) -> None:
         """Mark the migrated copy as complete, so that the node counts as seeded."""

@@ -22,11 +22,11 @@ from onebaton.model.facts import LogPosition, PremigrationStage
 from onebaton.model.node import SshTarget
 from onebaton.model.zone import Server
 from onebaton.node.database import object_xml
+from onebaton.node.database.digests import Contents, contents_of
 from onebaton.node.database.mariadb import NodeDatabase, literal
 from onebaton.node.migration.change_log import USED
 from onebaton.node.migration.new_nodes import NewNodes
 from onebaton.node.raft import raft_log
-from onebaton.node.raft.raft_log import Contents, contents_of
 from onebaton.rehearsal.migrations import Migrations, PremigrationProof
 from onebaton.zone.api import DOCUMENT_TYPE
 

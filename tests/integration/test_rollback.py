@@ -17,7 +17,7 @@ from onebaton.model.node import SshTarget
 from onebaton.model.zone import Server
 from onebaton.node.database.mariadb import NodeDatabase
 from onebaton.node.migration.new_nodes import NewNodes
-from onebaton.node.raft import raft_log
+from onebaton.node.raft import parity, raft_log
 from onebaton.rollback.chain import Chain
 from onebaton.rollback.databases import conversion
 from onebaton.rollback.databases.adapter import SshReversal
@@ -68,7 +68,7 @@ def sides(lab: Lab, nodes: NewNodes) -> Sides:
     call(lab, new, "template.delete", 1)
     facts = frontends.facts(old)
     record = CutoverRecord(
-        *(frontends.raft.stored_zone(old), 0, new.name, facts.schema, "6.10.5", "", "plain"),
+        *(frontends.raft.stored_zone(old), 0, new.name, facts.schema, "6.10.5", "", "offline"),
         *(CutoverPhase.SERVED, 1.0, facts.database.last_applied),
     )
     return Sides(record, (old,), (new,), "7.0.0")
@@ -177,7 +177,7 @@ def test_converted_writes_are_served_and_can_be_put_back(lab, reversal, sides):
     lab.sh(old, "mariadb-dump opennebula_original | mariadb replayed")
     own, replayed = (NodeDatabase(lab.ssh, old, name) for name in ("opennebula", "replayed"))
     raft_log.ship(own, replayed, warn=pytest.fail)
-    assert raft_log.read_checksums(replayed) == raft_log.read_checksums(own)
+    assert parity.read_checksums(replayed) == parity.read_checksums(own)
 
     for _ in range(2):
         reversal.put_back(old, sides.record)

@@ -20,7 +20,7 @@ from onebaton.config.schema import S3Config
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.model.node import SshTarget
 from onebaton.node.database.mariadb import NodeDatabase
-from onebaton.node.raft import raft_log
+from onebaton.node.raft import parity
 from onebaton.node.seeding import seed_s3
 from onebaton.node.seeding.seed_s3 import S3Staging, SeedInParts
 from onebaton.state.aws_session import S3Service
@@ -64,7 +64,7 @@ class Road:
         return [entry["Key"] for entry in listed.get("Contents", [])]
 
     def checksums(self, host: SshTarget) -> dict[str, int | None]:
-        return raft_log.read_checksums(NodeDatabase(self.lab.ssh, host, "opennebula"))[1]
+        return parity.read_checksums(NodeDatabase(self.lab.ssh, host, "opennebula"))[1]
 
 
 @pytest.fixture(scope="module")

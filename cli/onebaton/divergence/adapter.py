@@ -10,10 +10,11 @@ from onebaton.errors import StepFailedError
 from onebaton.model.facts import LogPosition
 from onebaton.model.node import SshTarget
 from onebaton.node.access.ssh import Ssh
+from onebaton.node.database.digests import checksum_sql
 from onebaton.node.database.mariadb import NodeDatabase, Session, identifiers, sql, whole_timeout_s
-from onebaton.node.database.tables import Table, Tables, read_tables
-from onebaton.node.raft import raft_log
-from onebaton.node.raft.row_sync import MariaDbReader, in_chunks, replicated
+from onebaton.node.database.tables import Table, Tables
+from onebaton.node.raft import parity, raft_log
+from onebaton.node.raft.row_sync import MariaDbReader, in_chunks
 from onebaton.util.lists import grouped
 
 #: Of a numeric key, so many values share a bucket.
@@ -78,7 +79,7 @@ class SessionSnapshot(SessionLog):
         sums: dict[tuple[str, int], str] = {}
         for table in map(self.tables.__getitem__, tables):
             bucket = f"FLOOR({key} / {BUCKET_KEYS})" if (key := _number_key(table)) else "0 + 0"
-            select = f"SELECT {bucket}, CONCAT(COUNT(*), ':', SUM({_digest(table)}))"
+            select = f"SELECT {bucket}, CONCAT(COUNT(*), ':', SUM({checksum_sql(table)}))"
             rows = self._query(select, table, "1 GROUP BY 1")
             sums |= {(table.name, int(number)): digest for number, digest in rows}
         return sums
@@ -88,7 +89,9 @@ class SessionSnapshot(SessionLog):
         firsts = (bucket * BUCKET_KEYS for bucket in buckets)
         ranges = " OR ".join(f"{key} BETWEEN {one} AND {one + BUCKET_KEYS - 1}" for one in firsts)
         keys = ", ".join(f"HEX(CAST({identifiers([name])} AS BINARY))" for name in found.key)
-        rows = self._query(f"SELECT {_digest(found)}, {keys}", found, f"({ranges if key else 1})")
+        rows = self._query(
+            f"SELECT {checksum_sql(found)}, {keys}", found, f"({ranges if key else 1})"
+        )
         return {
             Row(table, tuple(zip(found.key, map(bytes.fromhex, values), strict=True))): digest
             for digest, *values in rows
@@ -105,18 +108,13 @@ class SessionSnapshot(SessionLog):
         return found
 
     def _query(self, select: str, table: Table, rest: str) -> list[tuple[str, ...]]:
-        source = f"FROM {identifiers([table.name])} WHERE {replicated(table)} AND {rest}"
+        source = f"FROM {identifiers([table.name])} WHERE {parity.replicated(table)} AND {rest}"
         return self.session.rows(f"{select} {source}", what=_WHAT)
 
 
 def _number_key(table: Table) -> str:
     """The first column of the key, if it is a number."""
     return identifiers(table.key[:1]) if table.key and table.shape[table.key[0]].is_number else ""
-
-
-def _digest(table: Table) -> str:
-    parts = ", ".join(f"COALESCE(CRC32({identifiers([name])}), '-')" for name in table.names)
-    return f"CRC32(CONCAT_WS(',', {parts}))"
 
 
 @dataclass(frozen=True)
@@ -133,10 +131,9 @@ class SshDatabases:
         database = self._open(host)
         timeout_s = whole_timeout_s(database) * self.deadline_factor
         with database.session(timeout_s=timeout_s) as session:
-            (tables,) = read_tables(session, database.name)
-            position = raft_log.begin_snapshot(session, index, FOLLOW_S * self.deadline_factor)
-            shared = {name: tables[name] for name in tables.keys() - raft_log.LOCAL_TABLES.keys()}
-            yield SessionSnapshot(session, position, shared)
+            tables = parity.read_replicated_tables(session, database.name)
+            position = parity.begin_snapshot(session, index, FOLLOW_S * self.deadline_factor)
+            yield SessionSnapshot(session, position, tables)
 
     @contextlib.contextmanager
     def open_log(self, host: SshTarget) -> Iterator[SessionLog]:

@@ -45,7 +45,7 @@ class LogPosition:
     passed_over: int | None = None
 
 
-def differing_tables(ours: Mapping[str, int | None], theirs: Mapping[str, int | None]) -> list[str]:
+def differing_tables(ours: Mapping[str, int], theirs: Mapping[str, int]) -> list[str]:
     return sorted(t for t in ours.keys() | theirs.keys() if ours.get(t) != theirs.get(t))
 
 

@@ -20,14 +20,15 @@ from onebaton.model.cutover import OnedbRun
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
 from onebaton.node import oned_conf
+from onebaton.node.database.digests import Contents, contents_of
 from onebaton.node.database.mariadb import derive_name, rehearsal_names, sql
 from onebaton.node.database.tables import Table, read_tables
 from onebaton.node.migration.change_log import delete_sql
 from onebaton.node.migration.new_nodes import NewNodes, read_onedb
 from onebaton.node.migration.rpc import post_on_node
-from onebaton.node.raft.raft_log import Contents, contents_of
+from onebaton.supervisor.xmlrpc_requests import encode
 from onebaton.views import ObjectRow
-from onebaton.zone.api import DONE, FailedCallError, decode, encode
+from onebaton.zone.api import DONE, FailedCallError, decode
 
 #: For dropping large databases, and for reading a whole pool.
 LONG_TIMEOUT_S = 1800.0
@@ -331,7 +332,7 @@ def differences(premigrated: Contents, whole: Contents) -> list[str]:
             found.append(f"{name}: columns differ")
         elif premigrated.rows[name] != whole.rows[name]:
             found.append(f"{name}: {premigrated.rows[name]} rows instead of {whole.rows[name]}")
-        elif premigrated.sums[name] is None or premigrated.sums[name] != whole.sums[name]:
+        elif premigrated.sums[name] != whole.sums[name]:
             found.append(f"{name}: contents differ")
     return found
 

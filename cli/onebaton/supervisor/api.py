@@ -4,12 +4,13 @@ import contextlib
 import http.client
 import socket
 import xmlrpc.client
+from collections.abc import Sequence
 from pathlib import Path
 from xml.etree import ElementTree
 from xml.parsers.expat import ExpatError
-from xml.sax.saxutils import escape
 
 from onebaton.supervisor.model import Presence, Role, Status
+from onebaton.supervisor.xmlrpc_requests import Long, encode
 
 ONE_AUTH = Path("/var/lib/one/.one/one_auth")
 CONNECT_S, PING_S = 0.9, 2.0
@@ -45,7 +46,7 @@ def ping(address: str, port: int) -> Presence:
     except OSError:
         return Presence.UNREACHABLE
     try:
-        _post(connection, "system.methodExist", ["<string>ping</string>"], PING_S)
+        _post(connection, "system.methodExist", ["ping"], PING_S)
     except ERRORS:
         return Presence.HANGS
     return Presence.ANSWERS
@@ -67,32 +68,27 @@ def read_status(address: str, port: int) -> Status:
 
 def restart_election_timer(port: int, term: int, leader_id: int) -> None:
     """Send a record without a statement. Unlike a heartbeat, it does not touch the log."""
-    numbers = zip(["i4", "i8"] * 4, (leader_id, 0, term, 1, 0, 0, 0, -1), strict=True)
-    values = [f"<{kind}>{number:d}</{kind}>" for kind, number in numbers]
+    values = [leader_id, Long(0), term, Long(1), 0, Long(0), 0, Long(-1), ""]
     with contextlib.suppress(TimeoutError):
-        _call("127.0.0.1", port, "one.zone.replicate", [*values, "<string></string>"], SENDING_S)
+        _call("127.0.0.1", port, "one.zone.replicate", values, SENDING_S)
 
 
 def write_empty_record(port: int) -> None:
-    values = [f"<string>{_NO_CHANGE}</string>", "<boolean>0</boolean>"]
     with contextlib.suppress(TimeoutError):
-        _call("127.0.0.1", port, "one.system.sql", values, SENDING_S)
+        _call("127.0.0.1", port, "one.system.sql", [_NO_CHANGE, False], SENDING_S)
 
 
-def _call(address: str, port: int, method: str, values: list[str], timeout_s: float) -> bytes:
-    session = escape(ONE_AUTH.read_text().partition("\n")[0])
-    return _post(
-        _connect(address, port), method, [f"<string>{session}</string>", *values], timeout_s
-    )
+def _call(
+    address: str, port: int, method: str, values: Sequence[object], timeout_s: float
+) -> bytes:
+    session = ONE_AUTH.read_text().partition("\n")[0]
+    return _post(_connect(address, port), method, [session, *values], timeout_s)
 
 
-def _post(connection: socket.socket, method: str, values: list[str], timeout_s: float) -> bytes:
-    """``xmlrpc.client`` cannot write the type ``i8``, which ``oned`` insists on."""
-    parameters = "".join(f"<param><value>{value}</value></param>" for value in values)
-    content = (
-        f'<?xml version="1.0"?><methodCall><methodName>{method}</methodName>'
-        f"<params>{parameters}</params></methodCall>"
-    ).encode()
+def _post(
+    connection: socket.socket, method: str, values: Sequence[object], timeout_s: float
+) -> bytes:
+    content = encode(method, values)
     head = (
         f"POST /RPC2 HTTP/1.0\r\nContent-Type: text/xml\r\nContent-Length: {len(content)}\r\n\r\n"
     )

@@ -8,8 +8,9 @@ from onebaton.clone.clone import CloneBuilder, noted
 from onebaton.context import Context
 from onebaton.errors import OnebatonError, StepFailedError, UnavailableError
 from onebaton.model.world import World
+from onebaton.node.database.digests import contents_of
 from onebaton.node.database.mariadb import NodeDatabase
-from onebaton.node.raft import raft_log
+from onebaton.node.raft import parity, raft_log
 from onebaton.rehearsal.rehearse import unanswered
 from onebaton.rollout.observed import choose_source
 from onebaton.rollout.steps.proof import require_parity_after_catch_up
@@ -72,7 +73,7 @@ def _compare(context: Context, copy: Context, builder: CloneBuilder, world: Worl
         source,
         "the copy of the backup",
         bring=lambda index: raft_log.ship(live, restored, warn=copy.reporter.warn, up_to=index),
-        read=lambda: raft_log.read_checksums(restored),
+        read=lambda: parity.read_checksums(restored),
         resolution="Make a new backup, and drill again. If it differs again, compare the zone's "
         "servers with each other: onebaton doctor",
     )
@@ -96,7 +97,7 @@ def _compare_disks(context: Context, copy: Context, backup: Backup) -> str:
 def _read_pools(copy: Context) -> int:
     """Read every pool through the clone's own server; returns how many there are."""
     host = copy.platform.nodes()[0].host
-    contents = raft_log.contents_of(NodeDatabase(copy.ssh, host, copy.config.database.name))
+    contents = contents_of(NodeDatabase(copy.ssh, host, copy.config.database.name))
     # read_pools looks up the types of documents in a rehearsal's copy, and there is none here.
     rows = {table: count for table, count in contents.rows.items() if table != "document_pool"}
     pools = copy.migrations.read_pools(host, copy.session(), rows)

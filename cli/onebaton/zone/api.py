@@ -13,12 +13,11 @@ import re
 import socket
 import time
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from typing import Any, Self, TypeVar
 from urllib.parse import urlsplit
 from xml.etree import ElementTree
 from xml.parsers.expat import ExpatError
-from xmlrpc.client import Fault, Marshaller, ResponseError, dumps, loads
+from xmlrpc.client import Fault, ResponseError, loads
 
 from onebaton.errors import RefusedError, UnavailableError, ZoneRefusal
 from onebaton.model.secret import Secret
@@ -32,6 +31,7 @@ from onebaton.model.zone import (
     Zone,
     grpc_endpoint,
 )
+from onebaton.supervisor.xmlrpc_requests import Long, encode
 from onebaton.zone.answer_xml import parse_answer
 
 T = TypeVar("T")
@@ -140,25 +140,6 @@ def post_once(
 
 
 # XML-RPC
-
-
-@dataclass(frozen=True, slots=True)
-class Long:
-    """An integer that is sent as ``<i8>``, as ``one.zone.replicate`` requires for log indexes."""
-
-    value: int
-
-
-def _write_long(_: Marshaller, long: Long, write: Callable[[str], object]) -> None:
-    write(f"<value><i8>{long.value}</i8></value>\n")
-
-
-# The standard library can read 64-bit integers, but not write them.
-Marshaller.dispatch[Long] = _write_long  # type: ignore[index] # typeshed knows no further types
-
-
-def encode(method: str, params: Sequence[Any]) -> bytes:
-    return dumps(tuple(params), method, encoding="utf-8").encode()
 
 
 def decode(answer: bytes) -> list[Any]:

@@ -18,7 +18,7 @@ from onebaton.model.cutover import OnedbRun
 from onebaton.model.image import Schema
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
-from onebaton.node.raft.raft_log import Contents
+from onebaton.node.database.digests import Contents
 from onebaton.rehearsal.migrations import PremigrationProof
 from onebaton.views import ObjectRow
 

@@ -18,7 +18,8 @@ from tests.real.unattended.site import find_longest_pauses
 
 from onebaton.errors import OnebatonError
 from onebaton.model.secret import Secret
-from onebaton.zone.api import Long, OneZone
+from onebaton.supervisor.xmlrpc_requests import Long
+from onebaton.zone.api import OneZone
 
 PARTITION_S, MAX_PARTITIONS = 16.0, 6
 FIRST_WRITES = 8

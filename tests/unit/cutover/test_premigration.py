@@ -4,10 +4,11 @@ import pytest
 
 from onebaton.model.zone import Server
 from onebaton.node.database import object_xml
+from onebaton.node.database.digests import Contents
 from onebaton.node.database.mariadb import rehearsal_names, standby_names
 from onebaton.node.database.tables import Column, Table, parse_tables
-from onebaton.node.migration.change_log import digest_sql, exchange_sql, trigger_name
-from onebaton.node.raft.raft_log import OWN_ATTRIBUTE, Contents
+from onebaton.node.migration.change_log import exchange_sql, summary_sql, trigger_name
+from onebaton.node.raft.parity import OWN_ATTRIBUTE
 from onebaton.rehearsal import migrations
 
 OWN = Server(7, "n7", "http://10.0.0.7:2633/RPC2", "10.0.0.7:2634")
@@ -128,17 +129,17 @@ def test_what_is_no_zone_is_not_written(body):
 
 def test_a_digest_leaves_out_what_differs_between_healthy_servers():
     log = _table("logdb", "log_index", "term", "timestamp", "applied", key=("log_index",))
-    text = digest_sql(log, "TRUE")
+    text = summary_sql(log, "TRUE")
     assert "`term`" in text
     assert "`timestamp`" not in text
     assert "`applied`" not in text
 
 
 def test_differences_are_named_with_what_differs():
-    shapes = dict.fromkeys(("same", "more", "other", "unknown", "version"), ("x int",))
+    shapes = dict.fromkeys(("same", "more", "other", "version"), ("x int",))
     one = Contents(
         dict.fromkeys(shapes, 1) | {"db_versioning": 2},
-        {"same": 1, "more": 1, "other": 1, "unknown": None, "version": 1, "db_versioning": 1},
+        {"same": 1, "more": 1, "other": 1, "version": 1, "db_versioning": 1},
         shapes | {"db_versioning": ()},
     )
     two = Contents(
@@ -150,7 +151,6 @@ def test_differences_are_named_with_what_differs():
         "more: 1 rows instead of 2",
         "new: only in the whole",
         "other: contents differ",
-        "unknown: contents differ",
         "version: columns differ",
     ]
-    assert migrations.differences(two, two) == ["unknown: contents differ"]
+    assert migrations.differences(two, two) == []

@@ -5,13 +5,13 @@ from dataclasses import replace
 import pytest
 
 from onebaton.cutover.rules import refuse_losses
-from onebaton.node.raft.raft_log import Contents
+from onebaton.node.database.digests import Contents
 from onebaton.rehearsal import rehearse
 from onebaton.rollout.desired import CutoverOptions
 from onebaton.views import RehearsalView
 
 
-def contents(**tables: tuple[int, int | None]) -> Contents:
+def contents(**tables: tuple[int, int]) -> Contents:
     """Tables with their number of rows and checksum."""
     return Contents(
         {name: rows for name, (rows, _) in tables.items()},
@@ -127,12 +127,12 @@ DOUBTED = found(False, "acl differs")
     ("wish", "view", "method", "reason"),
     [
         ("auto", PROVEN, "stand-by", "2.9 s"),
-        ("auto", DOUBTED, "plain", "acl differs: 80.0 s"),
+        ("auto", DOUBTED, "offline", "acl differs: 80.0 s"),
         ("stand-by", PROVEN, "stand-by", "equal"),
         ("stand-by", DOUBTED, None, "acl differs"),
-        ("plain", PROVEN, "plain", "requested: 80.0 s"),
-        ("plain", DOUBTED, "plain", "requested"),
-        ("auto", found(False, ahead_s=None, plain_s=None), "plain", "no copy was premigrated"),
+        ("offline", PROVEN, "offline", "requested: 80.0 s"),
+        ("offline", DOUBTED, "offline", "requested"),
+        ("auto", found(False, ahead_s=None, plain_s=None), "offline", "no copy was premigrated"),
     ],
 )
 def test_the_method_follows_from_the_request_and_the_proof(wish, view, method, reason):
@@ -146,9 +146,9 @@ def test_the_method_follows_from_the_request_and_the_proof(wish, view, method, r
     [
         ("auto", PROVEN, 3.0, "stand-by"),
         ("auto", PROVEN, 2.5, None),
-        ("plain", PROVEN, 3.0, None),
+        ("offline", PROVEN, 3.0, None),
         ("auto", DOUBTED, 3.0, None),
-        ("auto", DOUBTED, 90.0, "plain"),
+        ("auto", DOUBTED, 90.0, "offline"),
     ],
 )
 def test_a_method_over_the_downtime_limit_is_not_chosen(wish, view, allowed_s, method):

@@ -17,10 +17,10 @@ from onebaton.model.facts import LogPosition, PremigrationStage
 from onebaton.model.node import SshTarget
 from onebaton.node.database.mariadb import Names, Session, standby_names
 from onebaton.node.migration.new_nodes import LONG_TIMEOUT_S, NewNodes
-from onebaton.node.raft import raft_log, row_sync
+from onebaton.node.raft import parity, raft_log, row_sync
 from onebaton.node.seeding.seed import dump_script
 from onebaton.node.seeding.seed_pipes import SeedByPipes
-from onebaton.ports import Reporter
+from onebaton.ports import Checksums, Reporter
 from onebaton.util.lists import grouped
 from onebaton.util.plural import plural
 
@@ -153,8 +153,8 @@ class SshCopies:
         with self._both(source, host, LONG_TIMEOUT_S) as (session, copy):
             return copy.differing_rows(session)
 
-    def replica_checksums(self, host: SshTarget) -> tuple[LogPosition, dict[str, int | None]]:
-        return raft_log.read_checksums(self.nodes.open_database(host, self._names.replica))
+    def replica_checksums(self, host: SshTarget) -> Checksums:
+        return parity.read_checksums(self.nodes.open_database(host, self._names.replica))
 
     def _copy(self, host: SshTarget, timeout_s: float) -> AbstractContextManager[Premigration]:
         return Premigration.open(

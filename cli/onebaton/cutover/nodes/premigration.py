@@ -26,9 +26,11 @@ from onebaton.cutover.nodes import labels
 from onebaton.cutover.nodes.migrator import Migrator, start_migrator
 from onebaton.errors import StepFailedError
 from onebaton.model.cutover import SETTINGS, OnedbRun
+from onebaton.model.facts import differing_tables
 from onebaton.model.losses import offer_losses
 from onebaton.model.node import SshTarget
 from onebaton.node.database import object_xml
+from onebaton.node.database.digests import read_contents
 from onebaton.node.database.mariadb import Names, Session, identifiers, literal, sql
 from onebaton.node.database.tables import Table, Tables, read_tables
 from onebaton.node.migration.change_log import (
@@ -38,12 +40,12 @@ from onebaton.node.migration.change_log import (
     TABLES,
     USED,
     WHOLE_NOTES,
-    digest_sql,
     exchange_sql,
     notes_sql,
+    summary_sql,
 )
 from onebaton.node.migration.new_nodes import NewNodes
-from onebaton.node.raft.raft_log import LOCAL_TABLES, OWN_ATTRIBUTE
+from onebaton.node.raft.parity import LOCAL_TABLES, OWN_ATTRIBUTE
 from onebaton.node.raft.row_sync import MariaDbReader
 from onebaton.series.catalogue import list_crossed
 from onebaton.zone.api import DOCUMENT_TYPE
@@ -153,7 +155,12 @@ class Premigration:
             self.session, names.replica, names.migrated, names.batch
         )
         in_both = [name for name in batch if name in migrated]
-        found = self._differing([name for name in in_both if name in whole or name not in replica])
+        compared = [name for name in in_both if name in whole or name not in replica]
+        ours, theirs = (
+            read_contents(self.session, [tables[name] for name in compared], database=database)
+            for database, tables in ((names.migrated, migrated), (names.batch, batch))
+        )
+        found = differing_tables(ours.sums, theirs.sums)
         for statement in labels.compare_lists_sql(names, {*in_both} - whole):
             found += (name for (name,) in self.session.rows(statement, what="comparing labels"))
         return found
@@ -310,25 +317,14 @@ class Premigration:
         return statements
 
     def _put_new(self, replica: Tables, result: Tables) -> list[str]:
-        new = self._differing([name for name in result if name not in replica])
-        tables = [replace(result[name], key=()) for name in new]
+        tables = [replace(table, key=()) for name, table in result.items() if name not in replica]
         return exchange_sql(self.names, tables, self.names.batch, self.names.migrated)
-
-    def _differing(self, tables: Sequence[str]) -> list[str]:
-        if not tables:
-            return []
-        sums = []
-        for database in (self.names.migrated, self.names.batch):
-            listed = ", ".join(f"`{database}`.`{name}`" for name in tables)
-            rows = self.session.rows(f"CHECKSUM TABLE {listed}", what="comparing tables")
-            sums.append({name.rpartition(".")[2]: value for name, value in rows})
-        return [name for name in tables if sums[0][name] != sums[1][name]]
 
     def _differs(self, table: Table, theirs: Session) -> bool:
         what = f"comparing rows of {table.name}"
         for chosen in self._choices(table):
-            here = digest_sql(table, chosen, database=self.names.replica)
-            there = digest_sql(table, chosen)
+            here = summary_sql(table, chosen, database=self.names.replica)
+            there = summary_sql(table, chosen)
             if theirs.rows(there, what=what) != self.session.rows(here, what=what):
                 return True
         return False

@@ -27,7 +27,7 @@ NUMBERS = {
 TEXT_BYTES = { 'TEXT' => 2**16 - 1, 'MEDIUMTEXT' => 2**24 - 1 }.freeze
 ESCAPES = { "\0" => '\0', "\t" => '\t', "\n" => '\n', '\\' => '\\\\' }.freeze
 
-# The functions of MariaDB that onebaton's statements use, and the digest of row_sync.py.
+# The functions of MariaDB that onebaton's statements use, and the digest of digests.py.
 def define_functions(db)
   db.define_function('VERSION') { 'SQLite' }
   db.define_function('IF') { |test, yes, no| test && test != 0 ? yes : no }

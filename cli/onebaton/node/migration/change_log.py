@@ -8,9 +8,10 @@ import hashlib
 from collections.abc import Iterator, Sequence
 
 from onebaton.model.cutover import SETTINGS
+from onebaton.node.database.digests import digest_sql
 from onebaton.node.database.mariadb import Names, identifiers, sql
 from onebaton.node.database.tables import Table
-from onebaton.node.raft.raft_log import OWN_ATTRIBUTE
+from onebaton.node.raft.parity import OWN_ATTRIBUTE
 
 # ruff: noqa: S608 - names are the server's own, of tables and columns, or the configuration's
 
@@ -105,22 +106,12 @@ def delete_sql(names: Names, table: Table, target: str) -> str:
     )
 
 
-def digest_sql(table: Table, chosen: str, *, database: str = "") -> str:
-    """Select the row count and an order-independent digest of the rows that match ``chosen``.
-
-    Each value is hashed separately: large ones together would be too long for the server.
-    """
+def summary_sql(table: Table, chosen: str, *, database: str = "") -> str:
+    """Select the number of the rows that match ``chosen``, and their digests combined."""
     left_out = LOCAL_COLUMNS.get(table.name, frozenset())
-    parts = ", ".join(
-        f"COALESCE(MD5(CAST(`{column.name}` AS BINARY)), '-')"
-        for column in table.columns
-        if column.name not in left_out
-    )
-    halves = ", ".join(
-        f"BIT_XOR(CONV({side}(MD5(CONCAT({parts})), 16), 16, 10))" for side in ("LEFT", "RIGHT")
-    )
+    digest = digest_sql([name for name in table.names if name not in left_out])
     place = f"`{database}`.`{table.name}`" if database else f"`{table.name}`"
-    return f"SELECT COUNT(*), {halves} FROM {place} WHERE {chosen}"
+    return f"SELECT COUNT(*), BIT_XOR(CONV({digest}, 16, 10)) FROM {place} WHERE {chosen}"
 
 
 def _on(table: Table, side: str) -> str:

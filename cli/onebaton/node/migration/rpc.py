@@ -2,6 +2,7 @@
 
 import re
 
+from onebaton import shell
 from onebaton.errors import DeadlineError
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret
@@ -16,16 +17,8 @@ def post_on_node(
     nodes: NewNodes, host: SshTarget, body: bytes, timeout_s: float, before: str = ":"
 ) -> bytes:
     """Send a request to a node's own ``oned``. The command ``before`` runs just before."""
-    head = (
-        f"POST /RPC2 HTTP/1.0\r\nHost: localhost:{nodes.port}\r\nContent-Type: text/xml\r\n"
-        f"Content-Length: {len(body)}\r\nConnection: close\r\n\r\n"
-    )
-    # The request goes through standard input, because it contains a password.
-    text = (
-        f"IFS= read -r -d '' request; exec 3<>/dev/tcp/127.0.0.1/{nodes.port}; {before}; "
-        'printf %s "$request" >&3; cat <&3'
-    )
-    stdin, what = head.encode() + body + b"\0", "asking oned"
+    text = shell.script("node/migration/post.sh", port=nodes.port, before=before)
+    stdin, what = body + b"\0", "asking oned"
     done = nodes.ssh.run(host, text, stdin=stdin, timeout_s=timeout_s, what=what, check=False)
     return response_body(done.stdout)
 

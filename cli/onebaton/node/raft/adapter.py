@@ -9,7 +9,7 @@ from onebaton.model.node import SshTarget
 from onebaton.model.zone import Server, Zone
 from onebaton.node.adapter import NodeAdapter
 from onebaton.node.database import object_xml
-from onebaton.node.raft import raft_log, row_sync
+from onebaton.node.raft import parity, raft_log, row_sync
 from onebaton.ports import Checksums
 
 #: Holds the zone's servers as ``oned`` learned them when onebaton last started it, such as
@@ -52,13 +52,13 @@ class NodeRaft(NodeAdapter):
 
     def table_checksums(self, host: SshTarget) -> Checksums:
         self.reporter.progress(f"computing the checksums of the tables on {host.name}")
-        return raft_log.read_checksums(self._db(host), self.config.deadline_factor)
+        return parity.read_checksums(self._db(host), self.config.deadline_factor)
 
     def checksums_at_equal_index(
         self, one: SshTarget, other: SshTarget
     ) -> tuple[Checksums, Checksums]:
         self.reporter.progress(f"comparing the tables of {one.name} and {other.name}")
-        return raft_log.read_checksum_pair(
+        return parity.read_checksum_pair(
             self._db(one), self._db(other), self.config.deadline_factor
         )
 

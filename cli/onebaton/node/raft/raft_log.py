@@ -1,4 +1,4 @@
-"""Raft's log in a database: reads its position, ships records, and compares tables.
+"""Raft's log in a database: reads its position, and ships records.
 
 Each change in a zone is a record of this log. Records are stored and applied as ``oned`` does it
 (docs/opennebula.md, "Raft's log"), with one exception: a record is skipped only if its statement is
@@ -9,9 +9,8 @@ wrong, never because of a full disk or a lock.
 import base64
 import binascii
 import struct
-import time
 import zlib
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 
@@ -20,14 +19,10 @@ from onebaton.model.facts import LogPosition
 from onebaton.model.zone import EMPTY_LOG_INDEX
 from onebaton.node.database.mariadb import (
     Client,
-    Database,
     Rows,
-    Session,
     SqlError,
-    identifiers,
     literal,
     sql,
-    whole_timeout_s,
 )
 from onebaton.util.plural import plural
 
@@ -264,147 +259,3 @@ def _statement(record: Record) -> str:
 def _record_at(records: Sequence[Record], line: int | None) -> str:
     place = (line or 0) - _HEAD_LINES - 1
     return str(records[place].index) if 0 <= place < len(records) else "(unknown)"
-
-
-# Comparing tables. Checksums and the log position are read in one consistent snapshot, so that they
-# belong together during writes (CHECKSUM TABLE uses it too; tried with MariaDB 10.11). But
-# oned runs a record's SQL before it marks the record as applied, and a snapshot may fall between.
-# So equal sums prove equal tables, while different sums prove a difference only in a *settled*
-# snapshot: one in which the last record is marked.
-
-#: Tables that are not replicated, and why they differ between nodes.
-LOCAL_TABLES = {
-    "logdb": "its records are equal, the times of their application are not",
-    "db_versioning": "time stamps of each node's own bootstrap or upgrade; the versions themselves "
-    "are compared as facts",
-    "local_db_versioning": "the same, with a row for each `onedb fsck` run there",
-    "host_monitoring": "written by the leader's monitord for itself",
-    "vm_monitoring": "written by the leader's monitord for itself",
-}
-#: This row of ``system_attributes`` is not replicated: a server's term and vote.
-OWN_ATTRIBUTE = "RAFT_STATE"
-#: Seconds to wait for a settled snapshot. Under steady writes a follower is settled for some
-#: milliseconds after each heartbeat (BROADCAST_TIMEOUT_MS, 500 by default).
-SETTLE_TIMEOUT_S = 5.0
-#: A table whose sums differ at this many indexes differs, even without a settled snapshot. On a
-#: saturated server, more than half of all snapshots fall between a record's SQL and its mark.
-MAX_MISMATCHES = 24
-#: Checksums by table; ``None`` where MariaDB had none.
-Sums = dict[str, int | None]
-
-_TABLES_SQL = """SELECT table_name FROM information_schema.tables
-WHERE table_schema = DATABASE() AND table_type = 'BASE TABLE' ORDER BY table_name"""
-_COLUMNS_SQL = """SELECT table_name, column_name, column_type, is_nullable
-FROM information_schema.columns WHERE table_schema = DATABASE()
-ORDER BY table_name, ordinal_position"""
-_ATTRIBUTES_SQL = f"""SELECT COALESCE(BIT_XOR(CRC32(CONCAT(name, ':', body))), 0)
-FROM system_attributes WHERE name <> '{OWN_ATTRIBUTE}'"""
-
-
-@dataclass(frozen=True, slots=True)
-class Contents:
-    """The tables of a database, each by its name: number of rows, checksum, and columns.
-
-    Columns are compared too, because a checksum stays the same if a column is added that is NULL in
-    every row (tried with MariaDB 10.11).
-    """
-
-    rows: Mapping[str, int]
-    sums: Mapping[str, int | None]
-    shapes: Mapping[str, tuple[str, ...]]
-
-
-def contents_of(database: Database) -> Contents:
-    """Read all tables of a database to which nothing writes."""
-    what = "reading the tables of the copy"
-    names = [name for (name,) in database.rows(_TABLES_SQL, what=what)]
-    if not names:
-        return Contents({}, {}, {})
-    timeout_s = whole_timeout_s(database)
-    counting = " UNION ALL ".join(f"SELECT '{n}', COUNT(*) FROM `{n}`" for n in names)
-    rows = database.rows(counting, what=what, timeout_s=timeout_s)
-    sums = _read_sums(database, names, timeout_s)
-    shapes: dict[str, tuple[str, ...]] = dict.fromkeys(names, ())
-    for table, *column in database.rows(_COLUMNS_SQL, what=what):
-        if table in shapes:  # and no view
-            shapes[table] += (" ".join(column),)
-    return Contents(shapes=shapes, rows={name: int(count) for name, count in rows}, sums=sums)
-
-
-def read_checksums(database: Database, deadline_factor: float = 1.0) -> tuple[LogPosition, Sums]:
-    """Checksums of one database with their log position, settled if possible."""
-    with database.session(timeout_s=whole_timeout_s(database) * deadline_factor) as session:
-        deadline = time.monotonic() + SETTLE_TIMEOUT_S * deadline_factor
-        while True:
-            position = begin_snapshot(session)
-            if _is_settled(position) or time.monotonic() > deadline:
-                return position, _sums(session)
-
-
-def read_checksum_pair(
-    one: Database, other: Database, deadline_factor: float = 1.0
-) -> tuple[tuple[LogPosition, Sums], tuple[LogPosition, Sums]]:
-    """Checksums of two databases at the same log index, while writes continue.
-
-    The database that is behind is polled until it reaches the other's snapshot, because under load
-    a follower may always lag. A table that was equal once is not read again, and keeps those sums.
-    Different sums count if both snapshots are settled, if they differ at many indexes, or if they
-    differ at one index for longer than any record takes to be marked.
-
-    :returns: two different positions without sums, if the indexes were never the same.
-    """
-    timeout_s, settle_s = whole_timeout_s(one) * deadline_factor, SETTLE_TIMEOUT_S * deadline_factor
-    with one.session(timeout_s=timeout_s) as ours, other.session(timeout_s=timeout_s) as theirs:
-        deadline = time.monotonic() + settle_s
-        mismatches: dict[int, float] = {}
-        our_sums: Sums = {}
-        their_sums: Sums = {}
-        equal: set[str] = set()
-        here, there = begin_snapshot(ours), begin_snapshot(theirs)
-        while True:
-            if here.last_applied != there.last_applied:
-                if time.monotonic() > deadline:
-                    return (here, {}), (there, {})
-                if here.last_applied < there.last_applied:
-                    here = begin_snapshot(ours, there.last_applied, settle_s)
-                else:
-                    there = begin_snapshot(theirs, here.last_applied, settle_s)
-                continue
-            our_sums |= _sums(ours, but=equal)
-            their_sums |= _sums(theirs, but=equal)
-            equal = {name for name, _ in our_sums.items() & their_sums.items()}
-            results = (here, our_sums), (there, their_sums)
-            if our_sums == their_sums or (_is_settled(here) and _is_settled(there)):
-                return results
-            now = time.monotonic()
-            first = mismatches.setdefault(here.last_applied, now)
-            if len(mismatches) >= MAX_MISMATCHES or now - first > settle_s:
-                return results
-            # Reading the tables took a while: the next snapshots get the full time again.
-            deadline = now + settle_s
-            here, there = begin_snapshot(ours), begin_snapshot(theirs)
-
-
-def begin_snapshot(session: Session, index: int = FIRST_INDEX, timeout_s: float = 0) -> LogPosition:
-    statements = sql("node/raft/snapshot.sql", index=index, timeout_ms=round(timeout_s * 1000))
-    return position_of(session.rows(statements, what="reading the log position")[-1])
-
-
-def _is_settled(position: LogPosition) -> bool:
-    return position.last_index == position.last_applied
-
-
-def _sums(session: Session, *, but: Collection[str] = ()) -> Sums:
-    what = "comparing tables"
-    names = [name for (name,) in session.rows(_TABLES_SQL, what=what) if name not in but]
-    desired = [name for name in names if name not in LOCAL_TABLES and name != "system_attributes"]
-    sums = _read_sums(session, desired) if desired else {}
-    if "system_attributes" in names:
-        sums["system_attributes"] = int(session.rows(_ATTRIBUTES_SQL, what=what)[0][0])
-    return sums
-
-
-def _read_sums(client: Client, tables: Sequence[str], timeout_s: float = 0) -> Sums:
-    statement = f"CHECKSUM TABLE {identifiers(tables)}"
-    rows = client.rows(statement, what="computing checksums", timeout_s=timeout_s)
-    return {name.rpartition(".")[2]: None if s == "NULL" else int(s) for name, s in rows}

@@ -7,17 +7,18 @@ first round reads all rows of the tables that it covers.
 """
 # ruff: noqa: S608 - names are the servers' own, of tables and columns; values are numbers or hex
 
-import hashlib
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
 from onebaton.concurrency.parallel import in_background
 from onebaton.errors import RefusedError, StepFailedError
+from onebaton.node.database.digests import digest_sql
 from onebaton.node.database.mariadb import Client, Session, identifiers
 from onebaton.node.database.tables import Table, read_tables
-from onebaton.node.raft.raft_log import LOCAL_TABLES, NO_INDEX, OWN_ATTRIBUTE
+from onebaton.node.raft.parity import LOCAL_TABLES, replicated
+from onebaton.node.raft.raft_log import NO_INDEX
 
 #: Rows in one transfer.
 CHUNK_ROWS = 200
@@ -118,11 +119,7 @@ class MariaDbReader:
 
     def _entry(self, table: Table) -> str:
         key = ", ',', ".join(map(self._hex, table.key)) or "''"
-        # Each value is hashed separately: large ones together would be too long for the server.
-        parts = ", ".join(
-            f"COALESCE(MD5(CAST(`{name}` AS BINARY)), '{_NULL}')" for name in table.names
-        )
-        return f"CONCAT({key}, ':', LEFT(MD5(CONCAT({parts})), 16))"
+        return f"CONCAT({key}, ':', {digest_sql(table.names)})"
 
 
 class SqliteReader(MariaDbReader):
@@ -174,13 +171,6 @@ class SqliteReader(MariaDbReader):
     def _entry(self, table: Table) -> str:
         key = " || ',' || ".join(map(self._hex, table.key)) or "''"
         return f"{key} || ':' || ROW_DIGEST({identifiers(table.names)})"
-
-
-def compute_digest(values: Iterable[bytes | None]) -> str:
-    """The digest in the entry of a row with these values."""
-    md5 = partial(hashlib.md5, usedforsecurity=False)
-    parts = (_NULL if value is None else md5(value).hexdigest() for value in values)
-    return md5("".join(parts).encode()).hexdigest()[:16]
 
 
 def open_reader(client: Client) -> MariaDbReader:
@@ -285,11 +275,6 @@ def _sync_table(
 
 def in_chunks(keys: Sequence[str]) -> list[Sequence[str]]:
     return [keys[begin : begin + CHUNK_ROWS] for begin in range(0, len(keys), CHUNK_ROWS)]
-
-
-def replicated(table: Table) -> str:
-    """The condition for all rows but the one with a server's own term and vote."""
-    return f"name <> '{OWN_ATTRIBUTE}'" if table.name == "system_attributes" else "1"
 
 
 def _unhex(text: str) -> str:

@@ -1,8 +1,8 @@
 # shellcheck shell=bash
 # Functions that call the oned on this machine. The script sets $address and $port.
+source ../access/xmlrpc.sh
 
-# call METHOD PARAMETERS: set $answer. Only builtins are used, so that no process has the password
-# in its arguments, and a server can wait for days at no cost.
+# call METHOD PARAMETERS: set $answer. It starts no process, so a server can wait for days at no cost.
 call() {
   local session='' body api
   answer=''
@@ -12,10 +12,9 @@ call() {
   session=${session//'>'/'&gt;'}
   body="<?xml version=\"1.0\"?><methodCall><methodName>$1</methodName><params>"
   body+="<param><value><string>$session</string></value></param>$2</params></methodCall>"
-  { exec {api}<>"/dev/tcp/${address:?}/${port:?}"; } 2>/dev/null || return 0
-  printf 'POST /RPC2 HTTP/1.0\r\nContent-Type: text/xml\r\nContent-Length: %d\r\n\r\n%s' \
-    ${#body} "$body" >&$api || true
-  read -r -d '' -t $((5 * ${DEADLINE_FACTOR:-1})) -u $api answer || true
+  open_api "${address:?}" "${port:?}" 2>/dev/null || return 0
+  post_call "$body" || true
+  read -r -d '' -t $((5 * ${DEADLINE_FACTOR:-1})) -u "$api" answer || true
   exec {api}>&-
 }
 

@@ -16,10 +16,11 @@ from onebaton.errors import StepFailedError
 from onebaton.model.cutover import ONEDB_TIMEOUT_S
 from onebaton.model.node import SshTarget
 from onebaton.node.access.ssh import Ssh
+from onebaton.node.database.digests import compute_digest
 from onebaton.node.database.mariadb import Session, identifiers, literal
 from onebaton.node.database.tables import Column, Table
 from onebaton.node.raft import raft_log
-from onebaton.node.raft.row_sync import SqliteReader, compute_digest, open_reader
+from onebaton.node.raft.row_sync import SqliteReader, open_reader
 from onebaton.rollback.databases.reading import narrow
 from onebaton.series.downgrade.rows import Row
 

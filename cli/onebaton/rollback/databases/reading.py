@@ -10,9 +10,9 @@ from onebaton.cutover.nodes.databases import read_records_after
 from onebaton.model.cutover import ONEDB_TIMEOUT_S
 from onebaton.model.node import SshTarget
 from onebaton.node.database.mariadb import Session, literal
-from onebaton.node.database.tables import Table, Tables, read_tables
+from onebaton.node.database.tables import Table, Tables
 from onebaton.node.migration.new_nodes import NewNodes
-from onebaton.node.raft import raft_log
+from onebaton.node.raft import parity, raft_log
 from onebaton.node.raft.row_sync import MariaDbReader, in_chunks
 from onebaton.rollback.databases.written import Scope, add_written, key_of
 from onebaton.series.downgrade.rows import Pair, Row
@@ -78,9 +78,7 @@ class Follower:
     def _connect(self, host: SshTarget) -> Snapshot:
         database = self._nodes.own(host)
         session = self._closing.enter_context(database.session(timeout_s=ONEDB_TIMEOUT_S))
-        (tables,) = read_tables(session, database.name)
-        replicated = {name: t for name, t in tables.items() if name not in raft_log.LOCAL_TABLES}
-        return Snapshot(session, replicated)
+        return Snapshot(session, parity.read_replicated_tables(session, database.name))
 
 
 def narrow(table: Table, columns: Collection[str]) -> Table:

@@ -7,6 +7,7 @@
 # firewall. It listens on loopback, and has no Raft, no hooks, and drivers that do nothing.
 : "${start_s:?}"
 source scratch.sh
+source ../../node/access/xmlrpc.sh
 
 begin_scratch "$scratch"
 cat > $home/requests
@@ -60,9 +61,9 @@ done
 
 # send REQUEST SECONDS: print the digits, and a full stop if the answer is complete.
 send() {
-  exec 3<> /dev/tcp/127.0.0.1/$own_port
-  printf 'POST /RPC2 HTTP/1.0\r\nContent-Type: text/xml\r\nContent-Length: %s\r\n\r\n%s' ${#1} "$1" >&3
-  timeout "$2" grep -a -o -E '<boolean>[01]|<name>faultCode|</methodResponse>' <&3 |
+  open_api 127.0.0.1 $own_port
+  post_call "$1"
+  timeout "$2" grep -a -o -E '<boolean>[01]|<name>faultCode|</methodResponse>' <&"$api" |
     sed 's,<name>.*,0,; s,</method.*,.,' | tr -d -c 01.
 }
 while IFS= read -r request; do

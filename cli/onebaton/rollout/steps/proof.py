@@ -17,11 +17,12 @@ from onebaton.errors import (
     UnavailableError,
     ZoneRefusal,
 )
-from onebaton.model.facts import FrontEndFacts, LogPosition, differing_tables
+from onebaton.model.facts import FrontEndFacts, differing_tables
 from onebaton.model.finding import refuse_if_any
 from onebaton.model.node import SshTarget
 from onebaton.model.world import Health, Member, World
 from onebaton.model.zone import GRPC_PORT, RaftState, Server
+from onebaton.ports import Checksums
 from onebaton.rollout.steps.step import StepContext, require_leads
 from onebaton.util.plural import plural
 from onebaton.zone.probe import CHECK_PREFIX
@@ -358,7 +359,7 @@ def require_parity_after_catch_up(
     target: str,
     *,
     bring: Callable[[int], object],
-    read: Callable[[], tuple[LogPosition, dict[str, int | None]]],
+    read: Callable[[], Checksums],
     but: Collection[str] = (),
     resolution: str,
 ) -> None:

@@ -15,10 +15,11 @@ from xml.etree.ElementTree import Element
 from onebaton.errors import DeadlineError, StepFailedError
 from onebaton.node.migration.rpc import response_body
 from onebaton.process import Pipe
+from onebaton.supervisor.xmlrpc_requests import encode
 from onebaton.workloads.model import Cloud, Journal, TrialError
 from onebaton.workloads.sandbox.settings import Login, Place
 from onebaton.zone.answer_xml import parse_answer
-from onebaton.zone.api import FailedCallError, decode, encode
+from onebaton.zone.api import FailedCallError, decode
 
 CALL_TIMEOUT_S = 120.0
 START_TIMEOUT_S = 120.0

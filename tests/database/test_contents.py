@@ -5,7 +5,7 @@ import shutil
 import pytest
 from tests.integration.mariadbd import SCHEMA, LocalDatabase, mariadb_servers
 
-from onebaton.node.raft.raft_log import contents_of
+from onebaton.node.database.digests import contents_of
 from onebaton.rehearsal.rehearse import compare
 
 pytestmark = [

@@ -13,7 +13,7 @@ from tests.integration.mariadbd import SCHEMA, LocalDatabase, mariadb_servers
 
 from onebaton.model.facts import differing_tables
 from onebaton.node.database.mariadb import Session, SqlError, whole_timeout_s
-from onebaton.node.raft import raft_log
+from onebaton.node.raft import parity, raft_log
 
 pytestmark = [
     pytest.mark.integration,
@@ -76,11 +76,11 @@ def test_a_large_database_is_given_more_time(pair):
 
 
 def test_what_belongs_to_a_node_alone_is_not_compared(pair):
-    (one, ours), (other, theirs) = raft_log.read_checksum_pair(*pair)
+    (one, ours), (other, theirs) = parity.read_checksum_pair(*pair)
     assert ours == theirs
     assert one.last_applied == other.last_applied == 0
     assert {"document_pool", "user_pool", "pool_control", "system_attributes"} == set(ours)
-    assert raft_log.read_checksums(pair[0]) == (one, ours)
+    assert parity.read_checksums(pair[0]) == (one, ours)
 
 
 @pytest.mark.parametrize(
@@ -93,22 +93,24 @@ def test_what_belongs_to_a_node_alone_is_not_compared(pair):
 )
 def test_one_difference_is_named(pair, statement, table):
     _do(pair[1], statement)
-    (_, ours), (_, theirs) = raft_log.read_checksum_pair(*pair)
+    (_, ours), (_, theirs) = parity.read_checksum_pair(*pair)
     differing = {name for name in ours | theirs if ours.get(name) != theirs.get(name)}
     assert differing == {table or "system_attributes"}
 
 
 def test_sums_belong_to_their_position_whatever_is_written_in_between(pair, monkeypatch):
-    before, ask, indexes = raft_log.read_checksums(pair[0]), Session.rows, count(1)
+    before, ask, indexes = parity.read_checksums(pair[0]), Session.rows, count(1)
 
     def then_write(session, statements, **options):
-        rows, index = ask(session, statements, **options), next(indexes)
-        _do(pair[0], _document(index), _log(pair[0], index, applied=True))
+        rows = ask(session, statements, **options)
+        if "information_schema" not in statements:  # which is read before the snapshot
+            index = next(indexes)
+            _do(pair[0], _document(index), _log(pair[0], index, applied=True))
         return rows
 
     monkeypatch.setattr(Session, "rows", then_write)
-    assert raft_log.read_checksums(pair[0]) == before
-    assert raft_log.read_checksums(pair[0])[1] != before[1]
+    assert parity.read_checksums(pair[0]) == before
+    assert parity.read_checksums(pair[0])[1] != before[1]
 
 
 def test_an_index_is_met_although_it_passes_within_a_round_trip(pair, monkeypatch):
@@ -117,8 +119,8 @@ def test_an_index_is_met_although_it_passes_within_a_round_trip(pair, monkeypatc
     ask, asked = Session.rows, count()
 
     def over_a_slow_link(session, statements, **options):
-        """The follower applies record 1 during the second request, and 2 before the third."""
-        if session.place != follower.place or next(asked) != 1:
+        """The follower applies record 1 during the third request, and 2 before the fourth."""
+        if session.place != follower.place or next(asked) != 2:
             return ask(session, statements, **options)
         first = threading.Timer(0.3, _do, (follower, _log(follower, 1, applied=True)))
         first.start()
@@ -128,7 +130,7 @@ def test_an_index_is_met_although_it_passes_within_a_round_trip(pair, monkeypatc
         return rows
 
     monkeypatch.setattr(Session, "rows", over_a_slow_link)
-    (one, ours), (other, theirs) = raft_log.read_checksum_pair(*pair)
+    (one, ours), (other, theirs) = parity.read_checksum_pair(*pair)
     assert one.last_applied == other.last_applied == 1
     assert ours == theirs != {}
 
@@ -153,7 +155,7 @@ def test_a_moment_of_equal_index_is_found_while_both_are_written(pair, behind):
     writer.start()
     try:
         time.sleep(0.2)
-        seen = [raft_log.read_checksum_pair(*pair) for _ in range(5)]
+        seen = [parity.read_checksum_pair(*pair) for _ in range(5)]
     finally:
         stop.set()
         writer.join()
@@ -182,7 +184,7 @@ def test_the_tables_of_a_follower_with_an_unapplied_mark_are_compared_under_writ
     writer = threading.Thread(target=write, args=(range(3, 100_000),))
     writer.start()
     try:
-        (here, ours), (there, theirs) = raft_log.read_checksum_pair(follower, leader)
+        (here, ours), (there, theirs) = parity.read_checksum_pair(follower, leader)
     finally:
         stop.set()
         writer.join()
@@ -191,9 +193,9 @@ def test_the_tables_of_a_follower_with_an_unapplied_mark_are_compared_under_writ
 
 
 def test_positions_that_never_meet_come_back_without_sums(pair, monkeypatch):
-    monkeypatch.setattr(raft_log, "SETTLE_TIMEOUT_S", 0.2)
+    monkeypatch.setattr(parity, "SETTLE_TIMEOUT_S", 0.2)
     _do(pair[0], _log(pair[0], 1, applied=True))
-    (one, ours), (other, theirs) = raft_log.read_checksum_pair(*pair)
+    (one, ours), (other, theirs) = parity.read_checksum_pair(*pair)
     assert (one.last_applied, other.last_applied) == (1, 0)
     assert ours == theirs == {}
 
@@ -211,7 +213,7 @@ def test_a_record_between_its_effect_and_its_mark_is_no_difference(pair):
 
     later = threading.Thread(target=settle)
     later.start()
-    (one, ours), (_, theirs) = raft_log.read_checksum_pair(*pair)
+    (one, ours), (_, theirs) = parity.read_checksum_pair(*pair)
     later.join()
     assert ours == theirs
     # Equal sums are a proof, whether the mark was there already or not.
@@ -238,18 +240,18 @@ def test_a_saturated_server_that_is_caught_before_many_marks_is_no_difference(pa
     begin(1)
     writer = threading.Thread(target=write)
     writer.start()
-    (_, ours), (_, theirs) = raft_log.read_checksum_pair(*pair)
+    (_, ours), (_, theirs) = parity.read_checksum_pair(*pair)
     writer.join()
     assert ours == theirs
     assert ours["document_pool"]
 
 
 def test_a_lasting_difference_is_told_although_nothing_settles(pair, monkeypatch):
-    monkeypatch.setattr(raft_log, "SETTLE_TIMEOUT_S", 0.5)
+    monkeypatch.setattr(parity, "SETTLE_TIMEOUT_S", 0.5)
     for database in pair:
         _do(database, _log(database, 1, applied=False))
     _do(pair[0], _document(7))
-    (one, ours), (other, theirs) = raft_log.read_checksum_pair(*pair)
+    (one, ours), (other, theirs) = parity.read_checksum_pair(*pair)
     assert one.last_applied == other.last_applied == 0
     assert ours["document_pool"] != theirs["document_pool"]
 
