@@ -71,8 +71,6 @@ def _default(setting: Mapping[str, Any], *, required: bool) -> str:
 
 def _type(kind: Mapping[str, Any]) -> str:
     """The type of a setting, in words."""
-    if kind.get("deprecated"):
-        return "retired"
     if "anyOf" in kind:
         return _type(kind["anyOf"][0])
     if "$ref" in kind:

@@ -1,3 +1,3 @@
 """onebaton upgrades high-availability OpenNebula front-ends by replacing them."""
 
-__version__ = "0.5.0"
+__version__ = "0.6.0"

@@ -36,6 +36,7 @@ from onebaton.localfiles.notes import FileNotes
 from onebaton.localfiles.ports import Disks
 from onebaton.localfiles.removal import Added, RemovalGuard
 from onebaton.model.federation import Peer
+from onebaton.model.former_formats import migrate_clone_settings
 from onebaton.model.losses import AcceptedLosses
 from onebaton.model.node import Node, NodeState, SshTarget, machine_of
 from onebaton.model.secret import Secret
@@ -126,9 +127,7 @@ class Context(contextlib.ExitStack):
     @cached_property
     def config(self) -> ClusterConfig:
         given = self.options
-        config = load(
-            given.config, version=given.version, state=given.state, warn=self.reporter.warn
-        )
+        config = load(given.config, version=given.version, state=given.state)
         if given.clone is not None:
             own = config.clones_directory / given.clone / CONFIG_FILE
             if not own.is_file():
@@ -137,7 +136,8 @@ class Context(contextlib.ExitStack):
                     resolution="List the clones: onebaton clone list",
                 )
             section = config.configuration and config.configuration.without_secret_files()
-            config = load(own, version=given.version).model_copy(update={"configuration": section})
+            config = load(own, version=given.version, migrate=migrate_clone_settings)
+            config = config.model_copy(update={"configuration": section})
         withhold_secret_env(*dict(secrets_in(config)).values())
         return config
 
@@ -226,7 +226,7 @@ class Context(contextlib.ExitStack):
     def backups(self) -> Restic:
         settings = self.backup_settings
         return Restic(
-            locate(settings.repository, self.options.config.absolute().parent, self.reporter),
+            locate(settings.repository, self.options.config.absolute().parent),
             self.read_secret(settings.password, "backup.password"),
             zone=self.config.zone.name,
             cache=self.config.local_directory / "restic",

@@ -11,8 +11,9 @@ from onebaton.cutover.rules import CUT_GATES, ROLL_GATES, duration
 from onebaton.cutover.step import CutOver
 from onebaton.model.fields import NOT_IN_JSON
 from onebaton.model.finding import refuse_if_any
+from onebaton.model.former_formats import MethodName
 from onebaton.model.world import World
-from onebaton.rollout.desired import CutoverOptions, DesiredState, MethodName
+from onebaton.rollout.desired import CutoverOptions, DesiredState
 from onebaton.rollout.gates import require_gates, same_schema_only
 from onebaton.rollout.observed import served_cutover
 from onebaton.rollout.plan import (

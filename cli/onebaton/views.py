@@ -9,6 +9,7 @@ from typing import Literal
 
 from onebaton.errors import Status
 from onebaton.model.finding import Finding
+from onebaton.model.former_formats import MethodName
 
 #: How a run ended. stopped: after the stage of ``--until``; waiting: for an approval; unfinished:
 #: it still runs, or was killed.
@@ -298,7 +299,7 @@ class RehearsalView:
     batch_s: float | None = None
     forecast_ahead: tuple[PartRow, ...] = ()
     forecast_ahead_s: float | None = None
-    way: Literal["stand-by", "plain"] | None = None
+    way: MethodName | None = None
     why_this_way: str = ""
     clone: str = ""
     measured_s: float | None = None
@@ -328,7 +329,7 @@ class RehearsalView:
             if table.change == "lost rows"
         }
 
-    def outage_s(self, method: Literal["stand-by", "plain"]) -> float | None:
+    def outage_s(self, method: MethodName) -> float | None:
         """Write downtime of this cut-over method: measured in a clone, or else estimated."""
         if self.measured_s is not None and method == self.way:
             return self.measured_s

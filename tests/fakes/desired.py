@@ -10,7 +10,7 @@ from onebaton.model.image import Image, Schema
 from onebaton.rollout.desired import CutoverOptions, DesiredState, Strategy
 from onebaton.views import RehearsalView, TableRow
 
-Method = Literal["auto", "stand-by", "plain"]
+Method = Literal["auto", "stand-by", "offline"]
 NEXT_SCHEMA = Schema("7.0.0", "7.0.0")
 NORMAL_MS = 5000
 STEERED_MS = 1000

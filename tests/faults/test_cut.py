@@ -148,7 +148,7 @@ def test_the_offline_migration_the_new_server_does_not_start(cut: Trial):
             FROZEN,
             lambda: fault.enter_context(server_does_not_start(cut.lab, cut.new(1))),
             "--cut",
-            "plain",
+            "offline",
         )
         is_taken_back(cut, seen, outcome, "oned on flc-b1 exited during startup")
     require_nothing_lost(cut, seen)

@@ -37,7 +37,7 @@ def cut() -> Iterator[Trial]:
 def test_a_seed_discards_the_copy_and_the_stand_by_of_an_earlier_attempt(cut: Trial):
     lab, new = cut.lab, cut.new(1)
     lab.onebaton("rollout", "--until", "held")
-    lab.onebaton("rollout", "--until", "provisioned", "--cut", "plain")
+    lab.onebaton("rollout", "--until", "provisioned", "--cut", "offline")
     assert unit(lab, new) == ["inactive", "masked"]
     assert lab.sh(new, "mariadb -Ne \"SHOW DATABASES LIKE 'open%'\"").split() == ["opennebula"]
 

@@ -81,7 +81,6 @@ def test_only_root_reads_the_copy_of_the_state(lab: Lab):
     copies.write(host, 7, {"images/a b.json": b"\xff\0"})
     assert (copies.read_serial(host), copies.read(host)["images/a b.json"]) == (7, b"\xff\0")
     assert lab.sh(host, "stat -c '%U %a' /var/lib/onebaton/state.tar") == "root 600"
-    assert 0 <= copies.read_age_s(host) < 60
 
 
 @pytest.mark.parametrize("program", ["/bin/sh", "/usr/bin/env bash", "/usr/bin/python3"])

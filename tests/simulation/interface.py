@@ -1,6 +1,6 @@
 """Everything that scripts and files of users rely on, as a set of lines.
 
-``releases/*/interface.txt`` has these lines for each release. A class that is renamed or moved
+``releases/*/interface.txt`` has these lines for the last release. A class that is renamed or moved
 changes only the imports here; the labels stay.
 """
 

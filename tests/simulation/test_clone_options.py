@@ -1,7 +1,6 @@
 """What ``clone`` decides and refuses before it bakes, creates or destroys anything."""
 
 from dataclasses import replace
-from types import SimpleNamespace
 
 import pytest
 from tests.fakes.desired import desired
@@ -9,7 +8,8 @@ from tests.fakes.simulated.commands import Commands, commands, simulate
 from tests.fakes.simulated.cutover import NEXT
 from tests.fakes.simulated.tool import running_zone
 
-from onebaton.clone.clone import Clone, noted
+from onebaton.clone.clone import CONFIG_FILE, Clone, noted
+from onebaton.config.load import load
 from onebaton.context import Context
 from onebaton.errors import RefusedError
 from onebaton.model.node import ClonePhase
@@ -84,8 +84,19 @@ def test_a_clone_gets_the_first_setting_after_its_creation(zone: Commands):
     plan(zone, "create")
     (zone.folder / "opennebula").mkdir()
     options = Options(zone.config, clone="staging")
-    section = Context(options, SimpleNamespace(warn=pytest.fail), None).config.configuration
+    section = Context(options, None, None).config.configuration
     assert section.directory == str(zone.folder / "opennebula")
+
+
+def test_the_settings_of_a_clone_of_an_earlier_onebaton_are_read(zone: Commands):
+    plan(zone, "create")
+    file = load(zone.config).clones_directory / "staging" / CONFIG_FILE
+    text = file.read_text().replace("cut: auto", "cut: plain")
+    file.write_text(text.replace("  gates:\n", "  gates:\n    expected_seed_s: 60.0\n"))
+    assert "expected_seed_s" in file.read_text()
+    assert (
+        Context(Options(zone.config, clone="staging"), None, None).config.rollout.cut == "offline"
+    )
 
 
 def test_a_clone_is_never_of_an_earlier_series_than_its_data(zone: Commands):

@@ -393,7 +393,7 @@ def test_a_replacement_that_was_killed_is_known_to_every_command(tmp_path, store
 
 
 def test_after_a_cut_over_there_is_nothing_to_abort_but_a_way_back(tmp_path, store, capsys):
-    goal = cutover.goal_of("plain")
+    goal = cutover.goal_of("offline")
     cluster = zone_to_cut(goal)
     Tool(cluster, goal).roll()
     with wired(cluster, store):

@@ -49,7 +49,7 @@ def zone(tmp_path, monkeypatch, capsys) -> Commands:
         (["continue", "--as", ""], set()),
         (["clone", "destroy", ""], {"try"}),
         (["status", "--clone", ""], {"try"}),
-        (["plan", "--cut", "=", "p"], {"plain"}),
+        (["plan", "--cut", "=", "o"], {"offline"}),
         (["config", "check", "--config", ""], set()),
         (["help", "rep"], {"report", "replace"}),
         (["nothing", ""], set()),

@@ -29,9 +29,10 @@ from tests.fakes.simulated.raft import ONEADMIN, SETTINGS, USERS
 from tests.fakes.simulated.tool import Tool
 
 from onebaton.errors import LockedError, OnebatonError
+from onebaton.model.former_formats import MethodName
 from onebaton.model.image import Schema
 from onebaton.model.zone import RaftState, RaftStatus
-from onebaton.rollout.desired import DesiredState, MethodName
+from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.steps.step import Step
 
 #: How long a cut-over may take, and what an old or new server needs to start and to lead.
@@ -216,7 +217,7 @@ def test_a_run_that_lost_its_lock_in_the_outage_takes_nothing_back() -> None:
 
 
 def test_a_migration_that_fails_in_the_offline_migration_is_taken_back() -> None:
-    goal = goal_of("plain")
+    goal = goal_of("offline")
     cluster = zone(goal)
     cluster.standby.faults.migrator.add("z-b1")
     assert_taken_back(cluster, goal, "onedb upgrade")
@@ -225,7 +226,7 @@ def test_a_migration_that_fails_in_the_offline_migration_is_taken_back() -> None
 
 
 def test_a_new_server_that_does_not_start_in_the_offline_migration_is_taken_back() -> None:
-    goal = goal_of("plain")
+    goal = goal_of("offline")
     cluster = zone(goal)
     wrong = Schema("8.0.0", "8.0.0")
 

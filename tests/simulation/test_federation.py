@@ -213,7 +213,7 @@ def with_new_vip(role: str, single: Single):
 
 
 @both_roles
-@pytest.mark.parametrize("single", [Single(), Single(size=1, method="plain")], ids=str)
+@pytest.mark.parametrize("single", [Single(), Single(size=1, method="offline")], ids=str)
 def test_a_single_front_end_is_cut_over_once_the_other_zone_calls_its_vip(role, single):
     cluster, other = with_new_vip(role, single)
     other.calls, other.version = OWN, "7.4.0"

@@ -50,7 +50,7 @@ def test_after_a_cut_the_others_are_listed_without_a_start(start_s: float) -> No
 
 
 def test_the_offline_migration_causes_no_further_election_with_slow_starts() -> None:
-    goal = goal_of("plain")
+    goal = goal_of("offline")
     cluster = zone(goal)
     cluster.start_s = lambda: 90.0
     Tool(cluster, goal).roll()

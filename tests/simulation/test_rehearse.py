@@ -143,7 +143,7 @@ def test_what_is_not_migrated_row_by_row_is_found_out_and_the_offline_migration_
     assert view.ahead_proven is False
     assert len(view.doubts) == 1
     assert "user_pool" in view.doubts[0]
-    assert view.way == "plain"
+    assert view.way == "offline"
     assert "user_pool" in view.why_this_way
     assert (view.batch_s, view.forecast_ahead_s) == (None, None)
     # It does not stop a cut-over, and what the whole copy showed counts.
@@ -158,7 +158,7 @@ def test_a_migrator_that_cannot_do_without_a_row_leaves_the_offline_migration():
     assert view.ahead_proven is False
     assert "there is no u0 in user_pool" in view.doubts[0]
     assert view.forecast_ahead == ()
-    assert view.way == "plain"
+    assert view.way == "offline"
     assert dict(view.pools)[TRAFFIC] > 0
 
 
@@ -248,7 +248,7 @@ def test_a_cut_over_that_is_not_final_has_the_addresses(phase, way_out):
     there = stage()
     zone = there.cluster.api.zone(endpoint("10.0.0.11"))
     there.cluster.cutover_note.save(
-        CutoverRecord(zone, 0, "z-b1", OLD.schema, OLD.version, NEXT.digest, "plain", phase, 1.0)
+        CutoverRecord(zone, 0, "z-b1", OLD.schema, OLD.version, NEXT.digest, "offline", phase, 1.0)
     )
     before = there.standing()
     with pytest.raises(RefusedError) as caught:

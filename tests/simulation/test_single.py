@@ -16,10 +16,10 @@ SOLO_TO_THREE = Single()
 ONE_TO_ONE = Single(is_solo=False, size=1, changes_schema=False)
 CASES = (
     SOLO_TO_THREE,
-    Single(size=1, method="plain"),
+    Single(size=1, method="offline"),
     Single(size=5, changes_schema=False),
     ONE_TO_ONE,
-    Single(is_solo=False, size=3, method="plain", changes_schema=False),
+    Single(is_solo=False, size=3, method="offline", changes_schema=False),
 )
 
 
@@ -36,7 +36,7 @@ def test_nothing_is_lost(case: Single) -> None:
 
 
 @pytest.mark.parametrize(
-    "case", [SOLO_TO_THREE, Single(size=1, method="plain"), ONE_TO_ONE], ids=str
+    "case", [SOLO_TO_THREE, Single(size=1, method="offline"), ONE_TO_ONE], ids=str
 )
 def test_killed_at_any_point_one_generation_serves(case: Single) -> None:
     first = case.build()

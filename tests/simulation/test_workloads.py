@@ -74,7 +74,7 @@ def test_an_effect_refuses_the_upgrade_until_it_is_accepted(zone: Commands, tria
     assert CHIPSET.what in zone.store.read(pages[-1]).decode()
 
 
-@pytest.mark.parametrize("method", ["stand-by", "plain"])
+@pytest.mark.parametrize("method", ["stand-by", "offline"])
 def test_an_object_from_after_the_rehearsal_is_tried_before_the_cut(zone: Commands, trials, method):
     assert zone.run("rehearse") == 0, zone.err
     trials.objects["wiki"] = BROKEN

@@ -47,7 +47,7 @@ PRIOR = CutoverRecord(
     schema=Schema("6.10.0", "6.10.0"),
     version="6.10.5",
     image_digest=OLDER.digest,
-    way="plain",
+    way="offline",
     phase=CutoverPhase.CUTTING,
     began_at=1.0,
 )
@@ -138,10 +138,10 @@ def test_seeds_take_the_way_that_the_file_says(directory):
 
 
 def test_the_command_line_counts_before_the_file(directory):
-    said = {"cut": "plain", "accepted": ("document_pool", "vm_import")}
+    said = {"cut": "offline", "accepted": ("document_pool", "vm_import")}
     with cluster(directory, ("cut: auto", "cut: stand-by"), **said) as context:
         cut = Target(context).desired_or_unbaked.cut
-    assert (cut.method, cut.accepted.tables) == ("plain", {"document_pool", "vm_import"})
+    assert (cut.method, cut.accepted.tables) == ("offline", {"document_pool", "vm_import"})
 
 
 @pytest.mark.parametrize(

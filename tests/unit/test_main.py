@@ -344,15 +344,15 @@ def test_the_name_has_to_be_typed_where_a_slip_must_not_do(answer, status, monke
 def test_the_command_to_go_on_with_takes_what_was_said():
     given = Options(
         Path("x.yaml"),
-        cut="plain",
+        cut="offline",
         accepted=("document_pool", "vm_import"),
         until="joined",
     )
     losses = "--accept-loss document_pool --accept-loss vm_import"
     for command, words in (
-        ("plan", f" --cut plain {losses}"),
-        ("rollout", f" --cut plain {losses} --until joined"),
-        ("continue", f" --cut plain {losses} --until joined"),
+        ("plan", f" --cut offline {losses}"),
+        ("rollout", f" --cut offline {losses} --until joined"),
+        ("continue", f" --cut offline {losses} --until joined"),
         ("rehearse", f" {losses}"),
         ("replace n2", f" {losses}"),
         ("park n2", f" {losses}"),
@@ -400,7 +400,7 @@ def test_a_rollout_says_by_its_status_whether_it_waits_for_somebody(ending, stat
         rollout, "roll_out", lambda given, _show: seen.append(given.options) or report
     )
     losses = ["--accept-loss", "document_pool", "--accept-loss", "vm_import"]
-    words = ["--config", "x.yaml", "--cut", "plain", *losses, "--until", "joined"]
+    words = ["--config", "x.yaml", "--cut", "offline", *losses, "--until", "joined"]
     assert main.main(["rollout", *words]) == status
     (given,) = seen
     assert given.command_line("rollout") == f"onebaton rollout {' '.join(words)}"

@@ -16,7 +16,7 @@ from onebaton.main import COMMANDS
 from onebaton.options import SHARED_OPTIONS, Options
 
 EVERYTHING = Options(
-    Path("x.yaml"), "7.4.0", "s", cut="plain", accepted=("t",), clone="try", until="joined"
+    Path("x.yaml"), "7.4.0", "s", cut="offline", accepted=("t",), clone="try", until="joined"
 )
 
 

@@ -56,18 +56,9 @@ class Snapshot:
     tags: Mapping[str, str]
 
 
-def locate(repository: str, directory: Path, reporter: Reporter) -> str:
-    """Resolve a relative repository path against the configuration's directory.
-
-    Earlier releases used the working directory; backups that exist only there are still used.
-    """
-    if ":" in repository:
-        return repository
-    beside, earlier = directory / repository, Path(repository).absolute()
-    if not beside.exists() and (earlier / "snapshots").is_dir():
-        reporter.warn(f"using the backups in {earlier}: set backup.repository to this path")
-        return str(earlier)
-    return str(beside)
+def locate(repository: str, directory: Path) -> str:
+    """Resolve a relative repository path against the configuration's directory."""
+    return repository if ":" in repository else str(directory / repository)
 
 
 @dataclass(frozen=True, slots=True)

@@ -59,7 +59,7 @@ def _shared(
     ] = None,
     version: Version = None,
     cut: Annotated[
-        Literal["auto", "stand-by", "offline", "plain"] | None,
+        Literal["auto", "stand-by", "offline"] | None,
         typer.Option(
             metavar="auto|stand-by|offline",
             help="How a schema change is carried out; overrides `rollout.cut`.",

@@ -3,25 +3,12 @@
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
 from pydantic_core.core_schema import ModelSchema
 
-from onebaton.config.messages import section_at
-from onebaton.config.schema import (
-    RETIRED_SETTINGS,
-    ClusterConfig,
-)
-from onebaton.config.types import (
-    describe_settings,
-)
-from onebaton.config.yaml_file import split_name
+from onebaton.config.schema import ClusterConfig
+from onebaton.config.types import describe_settings
 
 
 def schema() -> dict[str, object]:
     whole = ClusterConfig.model_json_schema(schema_generator=_DescribedSchema)
-    for name, reason in RETIRED_SETTINGS.items():
-        section, place = section_at(ClusterConfig, split_name(name))
-        whole["$defs"].get(section.__name__, whole)["properties"][place[-1]] = {
-            "deprecated": True,
-            "description": f"Retired, and ignored with a warning: {reason}.",
-        }
     return {"$schema": "https://json-schema.org/draft/2020-12/schema", **whole}
 
 

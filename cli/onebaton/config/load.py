@@ -19,7 +19,7 @@ from onebaton.config.messages import translate
 from onebaton.config.overlay import DEFAULT_DIRECTORY
 from onebaton.config.podman import PodmanConfig
 from onebaton.config.rules import RULES, Conflict, find_examples
-from onebaton.config.schema import RETIRED_SETTINGS, ClusterConfig
+from onebaton.config.schema import ClusterConfig
 from onebaton.config.types import (
     DIRECTORY,
     FILES,
@@ -43,7 +43,7 @@ def load(
     environ: Mapping[str, str] | None = None,
     files: bool = True,
     examples: bool = False,
-    warn: Callable[[str], None] | None = None,
+    migrate: Callable[[dict[str, object]], None] | None = None,
 ) -> ClusterConfig:
     """Read and validate a configuration file; relative paths start at its directory.
 
@@ -52,7 +52,7 @@ def load(
     :param environ: where ``${NAME}`` is looked up, by default this process's environment.
     :param files: whether the named files must exist on this machine.
     :param examples: accept the example addresses of ``onebaton init``.
-    :param warn: receives a line for each retired setting in the file.
+    :param migrate: updates the values of a file that an earlier onebaton may have written.
     :raises ConfigError: with ``details`` as ``FILE:LINE: KEY: MESSAGE``.
     """
     file = YamlFile(
@@ -61,14 +61,12 @@ def load(
         resolution=f"Correct the file, then run: onebaton config check --config {path}",
     )
     data = file.read()
+    if migrate is not None:
+        migrate(data)
     if version is not None:
         file.override(data, ("image", "version"), version)
     if state is not None:
         file.override(data, ("state",), state if "://" in state else str(Path(state).absolute()))
-    for name, reason in RETIRED_SETTINGS.items():
-        line = file.remove(data, split_name(name))
-        if line is not None and warn is not None:
-            warn(f"{path}:{line}: {name}: is retired and has no effect ({reason}); remove it")
     changes = path.with_name(DEFAULT_DIRECTORY)
     if changes.is_dir() or changes.is_symlink():
         data.setdefault("configuration", {})

@@ -358,12 +358,7 @@ class HypervisorsConfig(Section):
 
 
 #: How the database schema is migrated.
-Cut = Literal["auto", "stand-by", "offline", "plain"]
-
-
-def as_stored(cut: Cut) -> Literal["auto", "stand-by", "plain"]:
-    """Plans and records call the offline migration ``plain``."""
-    return "plain" if cut == "offline" else cut
+Cut = Literal["auto", "stand-by", "offline"]
 
 
 class RolloutConfig(Section):
@@ -377,7 +372,7 @@ class RolloutConfig(Section):
     oned.broadcast_timeout_ms, and below oned.election_timeout_ms."""
     cut: Cut = "auto"
     """How the database schema is migrated. stand-by: ahead, on a copy that runs the next release.
-    offline (or plain): while no server runs. auto: stand-by if the rehearsal has proved it."""
+    offline: while no server runs. auto: stand-by if the rehearsal has proved it."""
     max_outage_s: Seconds = 900.0
     """Maximum write downtime of a cut-over, in seconds. A longer estimate is refused. A cut-over
     that takes longer is rolled back, by the old servers themselves if onebaton died."""
@@ -691,13 +686,6 @@ class CloneConfig(Section):
     router: UplinkConfig | None = None
     """Its router, if it runs on a podman host."""
 
-
-#: Settings of earlier releases, with the reason for their removal. They produce a warning.
-RETIRED_SETTINGS = {
-    "rollout.gates.expected_seed_s": "the time of a seed is estimated from the database's size",
-}
-#: Earlier and current values of raised defaults. A plan with the earlier one stays valid.
-RAISED_DEFAULTS = {"rollout.timeouts.start_s": (60.0, Timeouts().start_s)}
 
 #: The least factor of deadlines for emulated nodes, which are 5 to 20 times slower than real ones.
 EMULATED_FACTOR = 5.0

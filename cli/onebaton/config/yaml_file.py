@@ -151,13 +151,6 @@ class YamlFile:
             self.unreadable.discard(location)
             self.errors = {known for known in self.errors if known[1] != dotted(location)}
 
-    def remove(self, data: dict[str, object], location: Location) -> int | None:
-        """Remove a value and return its line, if the file has it."""
-        inner = _parent(data, location)
-        if inner is None or inner.pop(str(location[-1]), None) is None:
-            return None
-        return self.lines[location]
-
     def read_unquoted(self, text: str) -> object:
         """Parse a text as a number or boolean, if it is one."""
         if len(text) <= MAX_WORD:

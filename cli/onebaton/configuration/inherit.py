@@ -102,20 +102,9 @@ class NodeChanges(NodeEdits):
         edited = self._parse(origin, archive)
         self._mount(edited.mounts, targets, accepted)
         names = ", ".join(target.name for target in targets)
-        script = f"cat {IMAGE_ARCHIVE} 2>/dev/null || true"
+        script = f"cat {IMAGE_ARCHIVE}"
         image = read_archive(self.ssh, targets[0], script, f"reading the files of {names}")
         overlay = self.sources.find_overlay(targets[0])
-        if not image and overlay:
-            raise RefusedError(
-                f"the image of {names} is too old for configuration.directory",
-                resolution="Run `onebaton abort`, then `onebaton bake`.",
-            )
-        if not image:
-            self.reporter.warn(
-                f"what was changed in configuration files is not carried over to {names}: their "
-                "image was baked by an earlier onebaton"
-            )
-            return
         fresh = parse_or_raise(names, lambda: read_files(image))
         overlay = Applied.of(edited).overlay if overlay is None else overlay
         merge = Merge(overlay, origin, edited, fresh, accepted, self.config.clone is not None)

@@ -1,10 +1,10 @@
 """The two methods of a cut-over, and how much downtime each may take."""
 
-from onebaton.rollout.desired import MethodName
+from onebaton.model.former_formats import MethodName
 
 METHODS: dict[MethodName, str] = {
     "stand-by": "with the held stand-by",
-    "plain": "by offline migration",
+    "offline": "by offline migration",
 }
 #: Downtime limit with a stand-by: the cut takes about three seconds unless something hangs.
 STANDBY_OUTAGE_S = 60.0

@@ -29,7 +29,6 @@ from onebaton.model.cutover import CutoverState
 from onebaton.model.facts import PremigrationStage, describe_bound
 from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.model.node import NodeSpec
-from onebaton.rollout.desired import MethodName
 from onebaton.rollout.federation_gates import refuse_shared_changes
 from onebaton.rollout.gates import (
     FINALIZE_OR_UNDO,
@@ -226,13 +225,13 @@ def log_retention_suffices(situation: Situation) -> Iterator[Finding]:
     """Check that the zone's log keeps what is written while copies are seeded and migrated."""
     settings, found = situation.world.settings, situation.desired.cut.rehearsal
     budget = find_log_window(situation)
-    if settings is None or budget is None or found is None or situation.method == "plain":
+    if settings is None or budget is None or found is None or situation.method == "offline":
         return
     if all(is_prepared(situation, spec) for spec in situation.targets):
         return
     rate = situation.world.records_per_second
     # The offline migration's estimate is mostly the migration of the whole database.
-    taken_s = estimate_seed_s(situation) + (found.outage_s("plain") or 0.0)
+    taken_s = estimate_seed_s(situation) + (found.outage_s("offline") or 0.0)
     if rate * estimate_seed_s(situation) < budget <= rate * taken_s:
         yield Finding(
             "log-too-short",
@@ -319,7 +318,7 @@ def finish_cut(situation: Situation) -> Choice | None:
     last_cutover = situation.world.last_cutover
     if last_cutover is None or not situation.cutting:
         return None
-    method: MethodName = "plain" if last_cutover.is_offline else "stand-by"
+    method = last_cutover.way
     others = _completed(situation, last_cutover.node)
     return (
         CutOver(last_cutover.node, method, others),
@@ -362,7 +361,7 @@ def seed_all(situation: Situation) -> Choice | None:
 
 
 def prepare(situation: Situation) -> Choice | None:
-    if situation.method == "plain":
+    if situation.method == "offline":
         return None
     targets = tuple(spec.name for spec in situation.targets if not is_prepared(situation, spec))
     if not targets:
@@ -376,7 +375,7 @@ def prepare(situation: Situation) -> Choice | None:
 
 def hold(situation: Situation) -> Choice | None:
     first = _first(situation)
-    if situation.method == "plain" or is_held(situation, first):
+    if situation.method == "offline" or is_held(situation, first):
         return None
     return (
         Hold(first.name, source_name(situation, first), _completed(situation, first.name)),

@@ -16,9 +16,9 @@ from onebaton.errors import RefusedError
 from onebaton.localfiles.surveying import Machines
 from onebaton.model.cutover import CutoverPhase, CutoverRecord, CutoverState
 from onebaton.model.facts import LogPosition
+from onebaton.model.former_formats import MethodName
 from onebaton.model.world import World
 from onebaton.model.zone import Quorum, Server
-from onebaton.rollout.desired import MethodName
 from onebaton.rollout.situation import Situation
 from onebaton.rollout.steps.files import FileHandOver
 from onebaton.rollout.steps.prediction import (
@@ -43,7 +43,7 @@ class CutOver(Step):
 
     The new zone then has one server; the other new nodes join it next.
 
-    :param method: ``stand-by``: ``oned`` is already running; ``plain``: the offline migration.
+    :param method: ``stand-by``: ``oned`` is already running; ``offline``: it is stopped.
     :param others: new nodes whose copies are also premigrated, and completed afterwards.
     """
 

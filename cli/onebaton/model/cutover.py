@@ -7,6 +7,7 @@ from enum import Enum, auto
 from typing import Self
 
 from onebaton.model.facts import LogPosition
+from onebaton.model.former_formats import MethodName
 from onebaton.model.image import Schema
 from onebaton.model.node import name_build
 from onebaton.model.zone import Server, Zone
@@ -86,7 +87,6 @@ class CutoverRecord:
     :param node: name of the new node that leads, or will lead.
     :param version: the old leader's OpenNebula version, if known.
     :param image_digest: of the new nodes.
-    :param way: ``stand-by`` or ``plain``.
     :param began_at: when the stop of the old servers began.
     :param cut_index: last record of the old zone's log; ``None`` until it is known.
     :param served_at: when the new generation accepted its first write.
@@ -104,7 +104,7 @@ class CutoverRecord:
     schema: Schema
     version: str | None
     image_digest: str
-    way: str
+    way: MethodName
     phase: CutoverPhase
     began_at: float
     cut_index: int | None = None
@@ -149,7 +149,7 @@ class CutoverRecord:
     @property
     def is_offline(self) -> bool:
         """Whether its method is the offline migration, and not the held stand-by."""
-        return self.way == "plain"
+        return self.way == "offline"
 
     def as_served(self, at: float) -> Self:
         return replace(self, phase=CutoverPhase.SERVED, served_at=at)

@@ -18,12 +18,6 @@ class StateCopies(NodeAdapter):
         output = self._run(host, script, "looking for a copy of the state")
         return parse_or_raise(host.name, lambda: int(output or 0))
 
-    def read_age_s(self, host: SshTarget) -> int:
-        """Read how long ago the copy was written, so that the node's clock need not be right."""
-        script = f"written=$(stat -c %Y {_ARCHIVE}); echo $(($(date +%s) - written))"
-        output = self._run(host, script, "reading the age of the copy of the state")
-        return parse_or_raise(host.name, lambda: int(output))
-
     def read(self, host: SshTarget) -> dict[str, bytes]:
         archive = read_archive(self.ssh, host, f"cat {_ARCHIVE}", "reading the copy of the state")
         files = parse_or_raise(host.name, lambda: read_files(archive))

@@ -24,15 +24,16 @@ from onebaton.cutover.rules import not_too_old, refuse_losses
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError
 from onebaton.model.cutover import ONEDB_TIMEOUT_S, OnedbRun
 from onebaton.model.finding import Finding
+from onebaton.model.former_formats import MethodName
 from onebaton.model.image import Image
 from onebaton.model.node import NodeSpec, NodeState, SshTarget
 from onebaton.model.world import Member
 from onebaton.model.zone import SOLO_ID
+from onebaton.node.database.digests import Contents
 from onebaton.node.migration import onedb_output
-from onebaton.node.raft.raft_log import Contents
 from onebaton.ports import Store
 from onebaton.rehearsal.migrations import Migrations, PremigrationProof
-from onebaton.rollout.desired import CutoverOptions, DesiredState, MethodName
+from onebaton.rollout.desired import CutoverOptions, DesiredState
 from onebaton.rollout.federation_gates import refuse_shared_changes
 from onebaton.rollout.gates import large_enough, require_gates, same_schema, series_known
 from onebaton.rollout.observed import identity
@@ -631,14 +632,14 @@ def choose_method(options: CutoverOptions, view: RehearsalView) -> tuple[MethodN
     """The method that a rollout will use, and why; ``None`` if it is unproven or too slow."""
     doubts = "; ".join(view.doubts) or "no copy was premigrated"
     method: MethodName
-    if view.ahead_proven and options.method != "plain":
+    if view.ahead_proven and options.method != "offline":
         method, named = "stand-by", "the held stand-by"
         because = "the premigrated copy equals a fully migrated one"
     elif options.method == "stand-by":
         return None, f"the held stand-by was requested, but not proven: {doubts}"
     else:
-        method, named = "plain", "the offline migration"
-        because = "it was requested" if options.method == "plain" else doubts
+        method, named = "offline", "the offline migration"
+        because = "it was requested" if options.method == "offline" else doubts
     outage_s = view.outage_s(method)
     if outage_s is None:
         return method, f"{named}, because {because}"

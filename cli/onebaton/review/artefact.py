@@ -13,10 +13,10 @@ from pydantic import ConfigDict
 from pydantic.dataclasses import dataclass as strict_dataclass
 
 from onebaton.model.finding import Verdict
+from onebaton.model.former_formats import MethodChoice, MethodName
 from onebaton.model.node import RecordedChange, StateIdentity
 from onebaton.options import HostRequest
 from onebaton.planner import PlanRow
-from onebaton.rollout.desired import MethodName
 from onebaton.state.store import digest_of
 
 _STRICT = ConfigDict(strict=True, extra="forbid")
@@ -134,7 +134,7 @@ class PlanOptions:
     """Options that the plan depends on: the rollout takes them from here."""
 
     version: str | None
-    cut: Literal["auto", "stand-by", "plain"] | None
+    cut: MethodChoice | None
     accepted: tuple[str, ...]
 
 
@@ -244,6 +244,4 @@ def plain(artefact: WrittenPlan) -> dict[str, object]:
 def essence(artefact: Artefact) -> str:
     """Digest over a plan without its times and without what the doctor found."""
     passing = {"created_at", "expires_at", "findings", "jobs"}
-    if not artefact.changes:
-        passing.add("changes")
     return digest_of({key: value for key, value in plain(artefact).items() if key not in passing})

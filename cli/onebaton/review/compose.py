@@ -138,11 +138,7 @@ def compose(
 
 
 def digest_rehearsal(view: RehearsalView) -> str:
-    """A report without trials has the digest that the plans of an earlier onebaton name."""
-    fields = asdict(view)
-    if view.workloads is None:
-        del fields["workloads"]
-    return digest_of(fields)
+    return digest_of(asdict(view))
 
 
 def waypoint_of(world: World) -> Waypoint:

@@ -4,13 +4,11 @@ import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from onebaton.config.schema import RAISED_DEFAULTS, RETIRED_SETTINGS, ClusterConfig
+from onebaton.config.schema import ClusterConfig
 from onebaton.state.store import digest_of
 
 #: User and password in a URL. They are secrets, so they are left out.
 _USER_AND_PASSWORD = re.compile(r"(?<=://)[^/@\s]*@")
-#: Plans of earlier releases lack these settings, so they count only if they are on.
-_LATER_SWITCHES = ("rollout.track_changes",)
 
 
 def settings_of(config: ClusterConfig, directory: Path) -> dict[str, str]:
@@ -22,20 +20,12 @@ def settings_of(config: ClusterConfig, directory: Path) -> dict[str, str]:
     return {
         key: _digest(_portable(value, directory))
         for key, value in sorted(_values(config.model_dump(mode="json")))
-        if value or key not in _LATER_SWITCHES
     }
 
 
 def changed_settings(planned: Mapping[str, str], now: Mapping[str, str]) -> tuple[str, ...]:
-    """Keys whose values differ. A setting that is newer than the plan counts only if it is set."""
-    unset = _digest(None)
-    raised = {
-        key
-        for key, values in RAISED_DEFAULTS.items()
-        if (planned.get(key), now.get(key)) == tuple(map(_digest, values))
-    }
-    empty = {key for key in now.keys() - planned.keys() if now[key] == _digest([])}
-    keys = sorted({*planned, *now} - RETIRED_SETTINGS.keys() - raised - empty)
+    """Keys whose values differ. The keys of a section count as unset without that section."""
+    unset, keys = _digest(None), sorted({*planned, *now})
     return tuple(key for key in keys if planned.get(key, unset) != now.get(key, unset))
 
 

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Literal
 
-from onebaton.config.schema import Gates, OnedConfig
+from onebaton.config.schema import Cut, Gates, OnedConfig
 from onebaton.model.image import Image
 from onebaton.model.losses import NO_LOSSES, AcceptedLosses
 from onebaton.model.node import Node, NodeSpec, name_build
@@ -13,7 +13,6 @@ from onebaton.model.zone import Server, xmlrpc_endpoint
 from onebaton.views import RehearsalView
 
 Strategy = Literal["surge", "one-by-one", "swap"]
-MethodName = Literal["stand-by", "plain"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,7 +25,7 @@ class CutoverOptions:
     :param rehearsal_age_s: seconds since it began.
     """
 
-    method: Literal["auto", "stand-by", "plain"] = "auto"
+    method: Cut = "auto"
     max_outage_s: float = 900.0
     rehearsal_max_age_s: float = 7 * 86400.0
     rehearsal: RehearsalView | None = None

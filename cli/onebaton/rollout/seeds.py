@@ -78,7 +78,7 @@ def _has_replica(situation: Situation, facts: FrontEndFacts) -> bool:
     Secrets are ignored: migrators may add files there (docs/opennebula.md, "Migrators").
     """
     if (
-        situation.method == "plain"
+        situation.method == "offline"
         or facts.premigrated is None
         or stage_of(facts) is PremigrationStage.RELEASED
     ):

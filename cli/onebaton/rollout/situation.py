@@ -12,11 +12,12 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from onebaton.model.facts import FrontEndFacts
+from onebaton.model.former_formats import MethodName
 from onebaton.model.image import UNKNOWN_SCHEMA, Schema
 from onebaton.model.node import Node, NodeSpec, NodeState, node_at
 from onebaton.model.world import Health, Member, World
 from onebaton.model.zone import Quorum, RaftState
-from onebaton.rollout.desired import DesiredState, MethodName
+from onebaton.rollout.desired import DesiredState
 from onebaton.rollout.observed import (
     answers,
     identity,
@@ -214,7 +215,7 @@ class Situation:
         cut = self.desired.cut
         if cut.method != "auto":
             return cut.method
-        return "stand-by" if cut.rehearsal and cut.rehearsal.ahead_proven else "plain"
+        return "stand-by" if cut.rehearsal and cut.rehearsal.ahead_proven else "offline"
 
     @property
     def cutting(self) -> bool:

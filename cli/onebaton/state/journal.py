@@ -61,15 +61,11 @@ def read(store: Store, run: str) -> Iterator[Entry]:
 
 def current_step(store: Store, *, since: float) -> str:
     """Describe the step in progress, if any; entries before ``since`` belong to earlier runs."""
-    entry = read_last(store)
+    key = max(store.keys("journal/"), default="")
+    entry = _read_entry(store, key) if key else None
     if entry is None or entry.event != "started" or entry.at < since:
         return ""
     return entry.text
-
-
-def read_last(store: Store) -> Entry | None:
-    key = max(store.keys("journal/"), default="")
-    return _read_entry(store, key) if key else None
 
 
 def runs(store: Store) -> tuple[str, ...]:

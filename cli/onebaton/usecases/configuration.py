@@ -102,7 +102,7 @@ def check(options: Options, *, files: bool) -> Iterator[str]:
     with open_reporter(plain=True) as reporter:
         options = resolve_series(options, reporter)
         path, version, state = options.config, options.version, options.state
-        config = load(path, version=version, state=state, files=files, warn=reporter.warn)
+        config = load(path, version=version, state=state, files=files)
         read_overlay(config.configuration)
         system = check_base(config, reporter.warn)
         for release in sorted(config.accept_loss.keys() - {config.image.version}):

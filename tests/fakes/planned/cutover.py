@@ -173,7 +173,7 @@ def cut_over(lab: "Lab", action: CutOver) -> Steps:
             new.index = _noted(lab).cut_index
 
     def migrate() -> None:
-        if action.method == "plain":
+        if action.method == "offline":
             new.schema = lab.desired.image.schema
 
     def let_lead() -> None:

@@ -11,12 +11,13 @@ from tests.fakes.simulated.tool import Tool, running_zone
 
 from onebaton.errors import OnebatonError
 from onebaton.model.cutover import CutoverPhase
+from onebaton.model.former_formats import MethodName
 from onebaton.model.image import Schema
-from onebaton.rollout.desired import CutoverOptions, DesiredState, MethodName
+from onebaton.rollout.desired import CutoverOptions, DesiredState
 
 NEXT_SCHEMA = Schema("7.4.0", "7.4.0")
 NEXT = image("7.4.0", schema=NEXT_SCHEMA)
-METHODS: tuple[MethodName, ...] = ("stand-by", "plain")
+METHODS: tuple[MethodName, ...] = ("stand-by", "offline")
 
 
 #: How long the tool stays dead, in seconds: not at all, and long after an election.

@@ -10,9 +10,10 @@ from tests.fakes.simulated.raft import endpoint
 from tests.fakes.simulated.tool import NEW, OLD, running_zone
 
 from onebaton.model.cutover import CutoverPhase
+from onebaton.model.former_formats import MethodName
 from onebaton.model.node import SshTarget
 from onebaton.model.zone import SOLO_ID
-from onebaton.rollout.desired import CutoverOptions, DesiredState, MethodName
+from onebaton.rollout.desired import CutoverOptions, DesiredState
 
 
 @dataclass(frozen=True)

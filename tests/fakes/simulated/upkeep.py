@@ -15,10 +15,6 @@ _SWITCHING = threading.Lock()
 class SimulatedStateCopies:
     cluster: SimulatedCluster
     copies: dict = field(default_factory=dict)
-    written_at: dict = field(default_factory=dict)
-
-    def read_age_s(self, host):
-        return self.cluster.clock.now() - self.written_at[host]
 
     def read_serial(self, host):
         find_machine(self.cluster.machines, host)
@@ -30,7 +26,6 @@ class SimulatedStateCopies:
     def write(self, host, serial, entries):
         if serial > self.read_serial(host):
             self.copies[host] = serial, entries
-            self.written_at[host] = self.cluster.clock.now()
 
 
 @dataclass

@@ -1,7 +1,6 @@
 """What a restore is refused for, what the status says of backups, and packages that changed."""
 
 import pytest
-from tests.fakes.reporter import ListReporter
 
 from onebaton.backup.backup import (
     FILES,
@@ -106,19 +105,9 @@ def test_changed_added_and_removed_packages():
 
 @pytest.mark.parametrize("repository", ["/srv/backups", "s3:https://host/bucket", "sftp:u@h:b"])
 def test_a_repository_that_is_no_relative_path_stays_as_it_is(tmp_path, repository):
-    assert locate(repository, tmp_path, ListReporter()) == repository
+    assert locate(repository, tmp_path) == repository
 
 
 def test_a_relative_repository_is_beside_the_configuration(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    assert locate("backups", tmp_path / "zone", ListReporter()) == f"{tmp_path}/zone/backups"
-
-
-def test_backups_that_an_earlier_release_put_in_the_working_directory_are_found(
-    tmp_path, monkeypatch
-):
-    monkeypatch.chdir(tmp_path)
-    (tmp_path / "backups" / "snapshots").mkdir(parents=True)
-    reporter = ListReporter()
-    assert locate("backups", tmp_path / "zone", reporter) == f"{tmp_path}/backups"
-    assert "backup.repository" in reporter.warnings[0]
+    assert locate("backups", tmp_path / "zone") == f"{tmp_path}/zone/backups"

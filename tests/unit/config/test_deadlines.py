@@ -38,7 +38,7 @@ def test_defaults_are_raised_and_changed_values_stay():
 def test_the_downtime_limit_is_never_above_the_setting():
     assert allowed_outage_s(900, "stand-by", 5) == 300
     assert allowed_outage_s(100, "stand-by", 5) == 100
-    assert allowed_outage_s(900, "plain", 5) == 900
+    assert allowed_outage_s(900, "offline", 5) == 900
 
 
 def test_a_plan_of_an_earlier_release_stays_valid_on_emulated_nodes():

@@ -404,7 +404,7 @@ CASES = {
     "no way of cutting over": (
         "strategy: surge",
         "cut: clean",
-        ["28: rollout.cut: must be 'auto', 'stand-by', 'offline' or 'plain'"],
+        ["28: rollout.cut: must be 'auto', 'stand-by' or 'offline'"],
     ),
     "unknown strategy": (
         "surge",

@@ -47,7 +47,7 @@ NEW = replace(
 )
 def test_phase(stage, node, seen, expected):
     """Without a stage, it is an offline migration."""
-    record = replace(PRIOR, way="stand-by" if stage else "plain", cut_index=INDEX)
+    record = replace(PRIOR, way="stand-by" if stage else "offline", cut_index=INDEX)
     new = replace(NEW, premigrated=stage and PremigratedCopy(stage, None), **node)
     flags = {name: name in seen for name in ("is_abandoned", "old_leads", "new_leads")}
     assert phase_of(record, CutFacts(new, **flags)) is expected

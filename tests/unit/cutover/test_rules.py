@@ -77,7 +77,7 @@ def test_a_cut_over_of_three_with_the_held_stand_by():
 
 def test_a_cut_over_of_three_by_offline_migration():
     """One copy is migrated; the others would have the old schema, and are seeded afterwards."""
-    lab = zone(next_release(3, method="plain"))
+    lab = zone(next_release(3, method="offline"))
     expected = [
         "provision:z-b1,z-b2,z-b3",
         "seed:z-b1",
@@ -92,7 +92,7 @@ def test_a_cut_over_of_three_by_offline_migration():
     assert_cut_over(lab)
 
 
-@pytest.mark.parametrize("method", ["stand-by", "plain"])
+@pytest.mark.parametrize("method", ["stand-by", "offline"])
 def test_a_zone_of_one_server_is_cut_over(method):
     lab = zone(next_release(1, method=method))
     assert "cut-over:z-b1" in carry_out(lab)
@@ -111,7 +111,7 @@ def test_the_size_may_change_on_the_way():
 def test_what_the_rehearsal_did_not_prove_is_migrated_offline():
     lab = zone(next_release(3, ahead_proven=False))
     plan = plan_of(lab)
-    assert [a.method for a in plan.steps if isinstance(a, CutOver)] == ["plain"]
+    assert [a.method for a in plan.steps if isinstance(a, CutOver)] == ["offline"]
     assert not [step for step in ids(plan) if step.startswith(("prepare", "hold"))]
 
 
@@ -198,7 +198,7 @@ def test_a_held_node_that_vanished_is_recreated_and_another_is_not_held_beside_i
 def test_copies_premigrated_are_of_no_use_for_the_offline_migration():
     lab = zone(next_release(3))
     carry_out(lab, until="cut-over")
-    lab.desired = next_release(3, method="plain")
+    lab.desired = next_release(3, method="offline")
     assert ids(plan_of(lab))[:2] == ["seed:z-b1", "cut-over:z-b1"]
     carry_out(lab)
     assert_cut_over(lab)
@@ -289,7 +289,7 @@ def begun(lab: Lab, steps: int) -> Lab:
     return lab
 
 
-@pytest.mark.parametrize("method", ["stand-by", "plain"])
+@pytest.mark.parametrize("method", ["stand-by", "offline"])
 @pytest.mark.parametrize("steps", range(1, 10))
 def test_a_cut_that_was_begun_is_the_one_thing_to_do(method, steps):
     lab = begun(zone(next_release(3, method=method)), steps)
@@ -303,7 +303,7 @@ def test_a_cut_that_was_begun_is_the_one_thing_to_do(method, steps):
 
 def test_an_interrupted_cut_resumes_with_its_method():
     lab = begun(zone(next_release(3)), 3)
-    lab.desired = next_release(3, method="plain")
+    lab.desired = next_release(3, method="offline")
     assert plan_of(lab).steps[0].method == "stand-by"
 
 
@@ -441,7 +441,7 @@ labs = st.builds(
     strategy=st.sampled_from(["surge", "one-by-one"]),
     leader=st.integers(0, 8),
     slot=st.sampled_from(["a", "b", None]),
-    method=st.sampled_from(["auto", "stand-by", "plain"]),
+    method=st.sampled_from(["auto", "stand-by", "offline"]),
 )
 relaxed = settings(
     max_examples=25, deadline=None, suppress_health_check=[HealthCheck.too_slow], derandomize=True

@@ -86,7 +86,7 @@ def test_the_forecast_of_the_chosen_method_counts():
     assert "2.6 s with the held stand-by, and 2 s are allowed" in only_reason(
         lab_of(max_outage_s=2.0)
     )
-    found = only_reason(lab_of(method="plain", max_outage_s=3.0))
+    found = only_reason(lab_of(method="offline", max_outage_s=3.0))
     assert "14.9 s" in found
     assert found.endswith("The held stand-by takes 2.6 s: `--cut stand-by`.")
     found = only_reason(lab_of(ahead_proven=False, max_outage_s=3.0))
@@ -165,7 +165,7 @@ def test_the_log_grows_while_copies_are_migrated():
         "the leader may delete records that the copies still need while they are migrated: "
         "100.0 records/s for 3660 s"
     )
-    lab.desired = replace(lab.desired, cut=replace(lab.desired.cut, method="plain"))
+    lab.desired = replace(lab.desired, cut=replace(lab.desired.cut, method="offline"))
     assert passes(lab)
 
 

@@ -84,8 +84,8 @@ def test_a_member_that_a_step_was_busy_with_is_that_steps():
 
 @pytest.mark.parametrize(
     "goal",
-    [desired(3), desired(3, "one-by-one"), next_release(3), next_release(3, method="plain")],
-    ids=["surge", "one-by-one", "stand-by", "plain"],
+    [desired(3), desired(3, "one-by-one"), next_release(3), next_release(3, method="offline")],
+    ids=["surge", "one-by-one", "stand-by", "offline"],
 )
 def test_nothing_that_a_rollout_passes_through_stands_in_its_way(goal):
     trunk = zone(goal)

@@ -58,7 +58,7 @@ def test_what_was_found_is_what_is_planned_on():
     found = newest_rehearsal(stored(r1=view()), NEXT)
     assert found == view()
     assert found.losses == {"document_pool": "40 → 0", "vm_import": "3 → 0"}
-    assert [found.outage_s(method) for method in ("plain", "stand-by")] == [80.0, 2.9]
+    assert [found.outage_s(method) for method in ("offline", "stand-by")] == [80.0, 2.9]
 
 
 def test_the_newest_counts():
@@ -89,7 +89,7 @@ def test_one_from_before_copies_were_premigrated_proves_nothing():
     found = newest_rehearsal(store, NEXT)
     assert found is not None
     assert not found.ahead_proven
-    assert found.outage_s("plain") == 80.0
+    assert found.outage_s("offline") == 80.0
 
 
 @pytest.mark.parametrize("content", [b"", b"{}", b'{"title": 1}'])
@@ -105,4 +105,4 @@ def test_an_unreadable_report_is_named(content):
 
 def test_what_was_measured_in_a_clone_counts_for_more_than_what_was_added_up():
     measured = replace(view(), clone="try", measured_s=3.4, way="stand-by")
-    assert [measured.outage_s(method) for method in ("plain", "stand-by")] == [80.0, 3.4]
+    assert [measured.outage_s(method) for method in ("offline", "stand-by")] == [80.0, 3.4]

@@ -86,7 +86,7 @@ CUT_OVER: list[tuple[Step, Stage]] = [
 PLAIN: list[tuple[Step, Stage]] = [
     (PROVISION, "provisioned"),
     (SEED, "provisioned"),
-    (CutOver("z-b1", "plain"), "cut"),
+    (CutOver("z-b1", "offline"), "cut"),
     (PROVISION, "joined"),
 ]
 
@@ -144,7 +144,7 @@ def test_after_a_cut_all_that_is_left_are_joins(phase):
         schema=Schema("6.10.0", "6.10.0"),
         version="6.10.5",
         image_digest=IMAGE.digest,
-        way="plain",
+        way="offline",
         phase=phase,
         began_at=1.0,
     )

@@ -20,7 +20,6 @@ from onebaton.rollout.events import Event, Observed, StepBegun
 from onebaton.rollout.steps.provision import Provision
 from onebaton.rollout.steps.retire import Swap
 from onebaton.rollout.steps.step import Step
-from onebaton.state import journal
 from onebaton.state.store import Note, is_key
 from onebaton.workflows.change.locking import lock_zone
 
@@ -35,11 +34,6 @@ _NOTES = (
 _DIRECTORIES = (OVERLAYS, catalogue.CHANNELS, catalogue.REVOKED)
 #: A copy adds to these.
 _ADDED = (*_DIRECTORIES, *catalogue.OF_AN_IMAGE, REPORTS)
-#: The notes that releases without a copy write and remove too.
-_EARLY_NOTES = (
-    *(_CUTOVER, "rollout.json", "stages.json", "replace.json", "switchover.json", "restore.json"),
-    *("cloud.json", "hypervisors.json", "names.json", "recovery.json", "backup.json"),
-)
 #: These commands do not take the copy of a run that is in progress.
 _CHANGING = (
     *("rollout", "continue", "abort", "rehearse", "rollback", "finalize", "replace", "park"),
@@ -113,36 +107,18 @@ def _find_newer_copy(context: Context, hosts: Sequence[SshTarget]) -> tuple[SshT
 
 
 def _take_copy(context: Context, host: SshTarget, serial: int) -> None:
-    """Write a node's copy into the state; of two versions, the other goes to ``superseded/``."""
+    """Write a node's copy into the state; what that replaces goes to ``superseded/``."""
     store, entries = context.store, context.state_copies.read(host)
-    is_state_later = _was_used_after_copy(context, host)
     for key in (*_NOTES, *(k for k in entries if k.startswith(_ADDED) and is_key(k))):
-        chosen, other = entries.get(key), store.read(key)
-        if is_state_later and (key in _EARLY_NOTES or other is not None):
-            chosen, other = other, chosen
-        if other and other != chosen:
-            store.write(f"superseded/{serial}/{key}", other)
-        if chosen is None:
+        copied, own = entries.get(key), store.read(key)
+        if own and own != copied:
+            store.write(f"superseded/{serial}/{key}", own)
+        if copied is None:
             store.delete(key)
         else:
-            store.write(key, chosen)
+            store.write(key, copied)
     _serial_note(context).save(serial)
-    if is_state_later:
-        context.reporter.warn(
-            f"an earlier onebaton used this state after {host.name} got its copy: the state keeps "
-            f"its own records, and those of the copy that differ are in superseded/{serial}/"
-        )
-    else:
-        context.reporter.note(f"recovered the state from {host.name}, which has a newer copy of it")
-
-
-def _was_used_after_copy(context: Context, host: SshTarget) -> bool:
-    """Whether a release that writes no copies has run with this state since the node got its."""
-    if _serial_note(context).load() is not None:
-        return False
-    if (last := journal.read_last(context.store)) is None:
-        return False
-    return context.clock.now() - last.at < context.state_copies.read_age_s(host)
+    context.reporter.note(f"recovered the state from {host.name}, which has a newer copy of it")
 
 
 @dataclass

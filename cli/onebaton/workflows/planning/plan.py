@@ -8,7 +8,6 @@ import onebaton
 from onebaton.cloud.removed import Departure
 from onebaton.concurrency.parallel import in_background
 from onebaton.config.load import load
-from onebaton.config.schema import as_stored
 from onebaton.config.types import SecretSource
 from onebaton.configuration.overlay.directory import read_overlay
 from onebaton.context import Context
@@ -253,9 +252,7 @@ def compose_plan(context: Context, world: World) -> tuple[Decision, Artefact]:
     decision = add_hosts(context, replace(decision, examined=examined))
     request = PlanRequest(
         onebaton=onebaton.__version__,
-        options=PlanOptions(
-            options.version, options.cut and as_stored(options.cut), tuple(sorted(options.accepted))
-        ),
+        options=PlanOptions(options.version, options.cut, tuple(sorted(options.accepted))),
         settings=read_settings(options),
         channel=context.config.image.channel,
         created_at=now,

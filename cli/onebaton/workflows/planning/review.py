@@ -6,7 +6,6 @@ from dataclasses import asdict, replace
 from pathlib import Path
 
 import onebaton
-from onebaton.config.schema import as_stored
 from onebaton.context import Context
 from onebaton.errors import RefusedError, UsageError
 from onebaton.model.world import World
@@ -49,7 +48,7 @@ def use_plan_options(context: Context, file: PlanFile[AnyArtefact] | None) -> It
     asked = file.artefact.asked
     differs = {
         "--version": options.version not in (None, asked.version),
-        "--cut": options.cut is not None and as_stored(options.cut) != asked.cut,
+        "--cut": options.cut not in (None, asked.cut),
         "--accept-loss": bool(options.accepted) and set(options.accepted) != set(asked.accepted),
     }
     if flags := ", ".join(filter(differs.get, differs)):

@@ -112,7 +112,7 @@ class LastTrials:
         """Returns a new node, and its database with the old schema and the zone's present rows."""
         ctx, world = make_step_context(self.context), situation.world
         database = self.context.config.database.name
-        if situation.method == "plain":
+        if situation.method == "offline":
             node = host_named(world, situation.targets[0].name)
             # This creates the database's user: the migrator needs it, and a seed lacks it.
             ctx.configure(node, SOLO_ID)

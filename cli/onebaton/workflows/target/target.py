@@ -5,10 +5,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import cached_property
 
-from onebaton.adoption.inventory import review_image
 from onebaton.backup.restore import restore_note
 from onebaton.config.packages import WEB_PACKAGES
-from onebaton.config.schema import as_stored
 from onebaton.context import Context
 from onebaton.errors import ConfigError, RefusedError, UnavailableError
 from onebaton.image.inputs import list_inputs
@@ -109,12 +107,8 @@ class Target:
     def list_unbaked(self, image: Image) -> Sequence[str]:
         """The changes of the repository that an image lacks."""
         config, catalogue = self._context.config, self._context.catalogue
-        if config.clone is not None:
+        if config.clone is not None or not (inputs := catalogue.inputs(image)):
             return ()
-        if not (inputs := catalogue.inputs(image)):
-            return [
-                found.item for found in review_image(config, catalogue.configuration(image), ())
-            ]
         try:
             return list_changes(inputs, list_inputs(config))
         except ConfigError as error:
@@ -150,7 +144,7 @@ class Target:
             preferred_timeout_ms=config.rollout.steered_election_timeout_ms,
             port=config.zone.port,
             cut=CutoverOptions(
-                method=as_stored(context.options.cut or config.rollout.cut),
+                method=context.options.cut or config.rollout.cut,
                 max_outage_s=config.rollout.max_outage_s,
                 deadline_factor=config.deadline_factor,
                 rehearsal_max_age_s=config.rollout.rehearsal_max_age_days * DAY_S,
