@@ -1,6 +1,7 @@
-"""Whatever was written against a release keeps working.
+"""What any release has stored is still read, and the last release's interface still works.
 
-``releases/`` holds what the code of each release offered and wrote (``record_release.py``).
+``releases/`` has all that ``record_release.py`` recorded of the last release. Of the earlier ones,
+it has one sample of each stored format.
 """
 
 import json
@@ -17,6 +18,7 @@ from tests.fakes.simulated.cutover import (
     goal_of,
 )
 from tests.fakes.simulated.tool import assert_rolled, running_zone
+from tests.fakes.simulated.upkeep import SimulatedStateCopies
 from tests.fakes.store import MemoryStore, notes_in
 from tests.simulation.interface import REQUIRED, read_interface
 from tests.simulation.podman_hosts import NODE, use_podman_hosts
@@ -29,7 +31,6 @@ from tests.simulation.record_release import (
     roll_back_by_plan,
 )
 
-from onebaton import main
 from onebaton.cloud.baseline import baselines
 from onebaton.config.load import load
 from onebaton.image.catalogue import Catalogue
@@ -43,23 +44,12 @@ from onebaton.report.kept import load as load_report
 from onebaton.review import plan_file
 from onebaton.review.artefact import HostsArtefact
 from onebaton.state import journal
+from onebaton.state.store import digest_of
 
 RELEASES = Path(__file__).parent / "releases"
-each_release = pytest.mark.parametrize("release", sorted(one.name for one in RELEASES.iterdir()))
-#: The same files, described by other types today.
-RETYPED = {
-    # Written around the value, as for every note of the state.
-    "file:channel format",
-    "file:revocation format",
-    # A section in place of a mapping; both keys were always needed.
-    "setting network.generations=a",
-    "setting network.generations=b",
-    "setting network.generations.a required",
-    "setting network.generations.b required",
-}
+(LAST_INTERFACE,) = RELEASES.glob("*/interface.txt")
 #: Removed on purpose, with an upgrade step in the release notes.
-REMOVED = {"command rebake --packages"}
-RETIRED = "rollout.gates.expected_seed_s: is retired and has no effect"
+REMOVED = re.compile(r"command rebake --packages|setting .*expected_seed_s|.*(cut|way)=plain")
 
 
 @pytest.fixture(scope="module")
@@ -69,11 +59,9 @@ def interface() -> set[str]:
 
 @pytest.fixture
 def zone(tmp_path: Path, monkeypatch, capsys) -> Commands:
+    """Its nodes get no copy of the state, which would replace the recorded one."""
+    monkeypatch.setattr(SimulatedStateCopies, "write", lambda *_: None)
     return commands(tmp_path, running_zone(desired(3), leader=1), monkeypatch, capsys)
-
-
-def recorded_interface(release: str) -> set[str]:
-    return set((RELEASES / release / "interface.txt").read_text().splitlines())
 
 
 def each_release_with(name: str) -> pytest.MarkDecorator:
@@ -87,18 +75,16 @@ def put_back(release: str, name: str, store: MemoryStore, plan: Path) -> None:
     store.content = {key: content.encode() for key, content in recorded["state"].items()}
 
 
-@each_release
-def test_nothing_of_its_interface_has_disappeared(release: str, interface: set[str]):
-    gone = recorded_interface(release) - interface - RETYPED - REMOVED
-    assert sorted(line for line in gone if not line.endswith(REQUIRED)) == []
+def test_nothing_of_the_last_interface_has_disappeared(interface: set[str]):
+    gone = {*LAST_INTERFACE.read_text().splitlines()} - interface
+    assert [line for line in gone if not (line.endswith(REQUIRED) or REMOVED.fullmatch(line))] == []
 
 
-@each_release
-def test_nothing_that_it_had_requires_more(release: str, interface: set[str]):
+def test_nothing_of_the_last_interface_requires_more(interface: set[str]):
     """A new required key or option would refuse the files and command lines of the release."""
-    recorded = recorded_interface(release)
+    recorded = {*LAST_INTERFACE.read_text().splitlines()}
     owners = recorded | {line.partition(" ")[0] for line in recorded}
-    new = (line for line in interface - recorded - RETYPED if line.endswith(REQUIRED))
+    new = (line for line in interface - recorded if line.endswith(REQUIRED))
     owner = re.compile(rf"[ .][^ .]+{REQUIRED}$")
     assert sorted(line for line in new if owner.sub("", line) in owners) == []
 
@@ -111,31 +97,18 @@ def test_the_file_of_its_init_is_accepted(file: Path):
     assert config.platform.kind == file.stem.partition("-")[0]
 
 
-def test_config_check_warns_of_a_retired_setting_at_its_line(capsys):
-    file = RELEASES / "6db159e" / "podman-full.yaml"
-    line = file.read_text().partition("expected_seed_s")[0].count("\n") + 1
-    assert main.main(["config", "check", "--without-files", "--config", str(file)]) == 0
-    assert f"warning: {file}:{line}: {RETIRED}" in capsys.readouterr().err
-
-
-def test_a_rollout_warns_once_of_a_retired_setting(zone: Commands):
-    zone.edit("rollout:\n", "rollout:\n  gates: {expected_seed_s: 60}\n")
-    assert zone.run("rollout", "--json") == 0, zone.err
-    assert zone.err.count(RETIRED) == 1
-    assert json.loads(zone.out)["ending"] == "finished"
-
-
-@each_release
+@each_release_with("roll-interrupted.json")
 def test_its_interrupted_roll_is_resumed(release: str, zone: Commands):
     zone.killed("rollout", at="after add_server z-b2")
     put_back(release, "roll-interrupted.json", zone.store, zone.plan)
     assert "join:z-b2" in [step.id for step in plan_file.read(zone.plan).artefact.steps]
     assert (zone.run("status"), "z-b2: is a candidate" in zone.out) == (1, True), zone.err
+    zone.refused("rollout", "--plan", str(zone.plan), naming="the plan is stale")
     assert zone.run("rollout") == 0, zone.err
     assert_rolled(zone.cluster, desired(3))
 
 
-@each_release
+@each_release_with("cut-over-done.json")
 def test_the_state_and_plan_of_its_cut_over_are_read(release: str, tmp_path: Path):
     store, plan = MemoryStore(), tmp_path / "plan.json"
     put_back(release, "cut-over-done.json", store, plan)
@@ -151,6 +124,20 @@ def test_the_state_and_plan_of_its_cut_over_are_read(release: str, tmp_path: Pat
     (run,) = journal.runs(store)
     assert list(journal.read(store, run))[-1].event == "finished"
     assert "cut-over:z-b1" in [step.step_id for step in load_report(store, run).steps]
+
+
+@each_release_with("cut-over-done.json")
+def test_the_former_name_of_the_offline_migration_is_read(release: str, tmp_path: Path):
+    store, plan = MemoryStore(), tmp_path / "plan.json"
+    put_back(release, "cut-over-done.json", store, plan)
+    store.content = {k: v.replace(b'"stand-by"', b'"plain"') for k, v in store.content.items()}
+    file = json.loads(plan.read_text())
+    file["plan"]["cut_way"] = file["plan"]["asked"]["cut"] = "plain"
+    plan.write_text(json.dumps(file | {"digest": digest_of(file["plan"])}))
+    artefact = plan_file.read(plan).artefact
+    rehearsal = newest_rehearsal(store, Catalogue(store).by_digest(artefact.image.digest))
+    record = notes_in(store).cutover.load()
+    assert {artefact.cut_way, artefact.asked.cut, rehearsal.way, record.way} == {"offline"}
 
 
 @each_release_with("cloud-baseline.json")
@@ -219,8 +206,10 @@ def test_the_request_in_its_record_of_operations_is_sent_once(release: str, zone
     assert [n for text, n in cloud.performed.items() if text.startswith("vm.backup")] == [1]
 
 
-@each_release_with("rollback-starting.json")
-@pytest.mark.parametrize("name", ROLLBACK_KILLS)
+@pytest.mark.parametrize(
+    ("release", "name"),
+    [(file.parent.name, name) for name in ROLLBACK_KILLS for file in RELEASES.glob(f"*/{name}")],
+)
 def test_its_interrupted_rollback_is_resumed(release: str, name: str, zone: Commands):
     cut_over(zone)
     zone.killed("rollback", "--yes", at=ROLLBACK_KILLS[name])
