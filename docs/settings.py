@@ -28,14 +28,17 @@ def _settings() -> Iterator[str]:
     yield "# Settings of cluster.yaml\n"
     yield "`onebaton init --full` writes a file with all of them. `onebaton config schema` prints"
     yield "the JSON Schema, with which editors complete and check them.\n"
-    yield from _section(whole, whole["$defs"], "")
+    del whole["properties"]["clone"]  # only onebaton writes it
+    yield from _section(whole, whole["$defs"], "", {})
     yield "\n## Secrets\n"
     yield "A secret is never in the file. A setting of the type *secret* says where it is:\n"
-    yield from _section(whole["$defs"]["SecretSource"], whole["$defs"], "")
+    yield from _section(whole["$defs"]["SecretSource"], whole["$defs"], "", {})
 
 
-def _section(section: Mapping[str, Any], kinds: Mapping[str, Any], prefix: str) -> Iterator[str]:
-    """The table of a section, then the sections in it."""
+def _section(
+    section: Mapping[str, Any], kinds: Mapping[str, Any], prefix: str, shown: dict[str, str]
+) -> Iterator[str]:
+    """The table of a section, then the sections in it. ``shown`` has the key of each earlier one."""
     inner: list[tuple[str, Mapping[str, Any]]] = []
     rows: list[str] = []
     for name, setting in section["properties"].items():
@@ -54,8 +57,12 @@ def _section(section: Mapping[str, Any], kinds: Mapping[str, Any], prefix: str) 
         kind = one["properties"].get("kind", {}).get("const")
         title = f"{key} of the kind {kind}" if kind else key
         yield f"\n### {title}\n" if prefix else f"\n## {title}\n"
+        if one["title"] in shown:
+            yield f"It has the settings of `{shown[one['title']]}` above."
+            continue
+        shown[one["title"]] = key
         yield f"{one.get('description', '')}\n"
-        yield from _section(one, kinds, f"{key}.")
+        yield from _section(one, kinds, f"{key}.", shown)
 
 
 def _is_section(kind: Mapping[str, Any]) -> bool:

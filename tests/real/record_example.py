@@ -1,7 +1,8 @@
 """Runs the commands of docs/example.md on real OpenNebula, and writes their output into that page.
 
 It needs real packages (``ONEBATON_REPO``). The commands come from the wheel, which is installed
-outside the checkout. Only the lab's paths and package source are replaced in the output.
+outside the checkout. The lab's paths and package source are replaced in the output, and of the
+progress lines only the steps are kept.
 
     python -m tests.real.record_example
 """
@@ -26,6 +27,7 @@ from tests.real.packages import LATEST
 PAGE = ROOT / "docs/example.md"
 PLACE = Place("real-example", "cloud", "10.201.73")
 BLOCK = re.compile(r"```console\n\$ onebaton (.*)\n(?s:.*?)```")
+PROGRESS = re.compile(r"\d\d:\d\d:\d\d  (?!\[\d+/\d+\] (?!done))")
 #: Follows a command that does not exit with status 0.
 STATUS = "   # exit status "
 
@@ -72,7 +74,7 @@ def record_block(administrator: Administrator, block: re.Match[str]) -> str:
         administrator.packages.location: "/srv/packages",
     }.items():
         output = output.replace(own, shown)
-    lines = (line.rstrip() for line in output.splitlines())
+    lines = (line.rstrip() for line in output.splitlines() if not PROGRESS.match(line))
     return "\n".join(("```console", f"$ onebaton {block[1]}", *lines, "```"))
 
 
