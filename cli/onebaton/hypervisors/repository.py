@@ -1,7 +1,5 @@
 """Finds a host's package repository, and packs what its package manager needs to use it."""
 
-import io
-import tarfile
 from collections.abc import Iterator, Mapping, Sequence
 from urllib.parse import unquote, urlsplit
 
@@ -19,6 +17,7 @@ from onebaton.image.repository import (
     render_auth_conf,
 )
 from onebaton.model.survey import HostSoftware
+from onebaton.node.files import File, pack_files
 
 #: The directories of the vendor's repositories, by ID of os-release.
 _DIRECTORIES = {
@@ -109,10 +108,8 @@ def _read_directory(
 
 
 def _pack(files: Mapping[str, bytes]) -> bytes:
-    buffer = io.BytesIO()
-    with tarfile.open(fileobj=buffer, mode="w") as archive:
-        for name, content in files.items():
-            entry = tarfile.TarInfo(name)
-            entry.size, entry.mode = len(content), 0o600 if name in ("source", "login") else 0o644
-            archive.addfile(entry, io.BytesIO(content))
-    return buffer.getvalue()
+    members = {
+        name: File(content, 0o600 if name in ("source", "login") else 0o644, owner="", group="")
+        for name, content in files.items()
+    }
+    return pack_files(members)
