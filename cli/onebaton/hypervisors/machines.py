@@ -27,7 +27,7 @@ from onebaton.model.survey import HostSoftware
 from onebaton.model.world import Member
 from onebaton.node.access.script_errors import read_error
 from onebaton.node.access.ssh import Ssh
-from onebaton.process import Completed
+from onebaton.process import SHOWN_LINES, Completed
 from onebaton.series.model import MovedDrivers
 
 QUERY_S = 180.0
@@ -35,8 +35,6 @@ QUERY_S = 180.0
 DRIVERS_S = 120
 #: In /usr and in /var/tmp.
 FREE_MIB = 1024
-#: How many lines of a package manager's output are shown.
-SHOWN_LINES = 12
 _MACHINE = re.compile(r"machine\|([\w.:%-]+)\|([^|]*)\|([\w.-]*)\|(yes|no)\|(yes|no)\|(.*)")
 _LOOPBACK = re.compile(r"127\..*|::1")
 #: What apt prints while all goes well, and about the consequences of an error.

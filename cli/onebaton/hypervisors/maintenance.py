@@ -235,14 +235,11 @@ class Maintenance:
         def judge(machine: Machine) -> str:
             return "it has not gone down" if machine.needs_reboot else ""
 
-        def find_down(works: Sequence[Work]) -> Mapping[int, str]:
-            return self._examine(works, judge)
-
         # One at a time, and in this thread: each changes the quorum for the next.
         for work in due():
             self._fail({work.host.id: _attempt(self._park_front_ends, work)})
         self._each("rebooting", due(), self._reboot_if_empty)
-        self._wait("the reboot", due(), find_down)
+        self._wait("the reboot", due(), partial(self._examine, judge=judge))
         for work in self._select(lambda work: bool(self.records.hosts[work.host.id].front_ends)):
             self._fail({work.host.id: _attempt(self._unpark_front_ends, work)})
 
