@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from onebaton.series.downgrade.rows import Ref, Row
+from onebaton.series.downgrade.rows import Ref, Row, remove
 
 #: The tables with quotas; the last has the default ones.
 QUOTAS = ("user_quotas", "group_quotas", "system_attributes")
@@ -92,6 +92,17 @@ class Declared:
 
 
 Convert = Callable[[Subject], None]
+
+
+def strip(*xpaths: str) -> Convert:
+    """A conversion that removes what these XPaths select in a row's body, in their order."""
+
+    def convert(subject: Subject) -> None:
+        with subject.row.edit() as root:
+            for xpath in xpaths:
+                remove(root, xpath)
+
+    return convert
 
 
 @dataclass(frozen=True, slots=True)

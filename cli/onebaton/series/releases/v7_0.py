@@ -3,7 +3,7 @@
 from typing import Final
 
 from onebaton.series.downgrade import labels, oneflow, web_settings
-from onebaton.series.downgrade.rows import Row, remove
+from onebaton.series.downgrade.rows import Row
 from onebaton.series.downgrade.step import (
     QUOTAS,
     RECONFIGURE,
@@ -12,7 +12,7 @@ from onebaton.series.downgrade.step import (
     Downgrade,
     Feature,
     Setting,
-    Subject,
+    strip,
 )
 from onebaton.series.faults import Fault, Precondition, Selector, Unlisted
 from onebaton.series.model import Harmless, Misfit, NewDefault, Series, Systems
@@ -20,23 +20,6 @@ from onebaton.series.model import Harmless, Misfit, NewDefault, Series, Systems
 _LABELLED = tuple(sorted({*labels.TABLES.values()}))
 _CLUSTER_QUOTA = "VM_QUOTA/VM[normalize-space(CLUSTER_IDS)]"
 _REMOVE_DATASTORE = "Move its images and VMs to another datastore, and delete it."
-
-
-def _strip_plan(subject: Subject) -> None:
-    with subject.row.edit() as history:
-        remove(history, "PLAN_ID | ACTION_ID")
-
-
-def _strip_modification_time(subject: Subject) -> None:
-    with subject.row.edit() as image:
-        remove(image, "MODTIME")
-
-
-def _strip_cluster_quotas(subject: Subject) -> None:
-    """6.10 reads only the first entry, which has to be the global one."""
-    with subject.row.edit() as quotas:
-        remove(quotas, _CLUSTER_QUOTA)
-        remove(quotas, "VM_QUOTA/VM/CLUSTER_IDS")
 
 
 def _is_foreign_document(row: Row) -> bool:
@@ -55,9 +38,10 @@ _BACK = Downgrade(
     drops=_is_foreign_document,
     annotate=labels.find_assignments,
     conversions=(
-        (("history",), _strip_plan),
-        (("image_pool",), _strip_modification_time),
-        (QUOTAS, _strip_cluster_quotas),
+        (("history",), strip("PLAN_ID | ACTION_ID")),
+        (("image_pool",), strip("MODTIME")),
+        # 6.10 reads only the first entry, which has to be the global one.
+        (QUOTAS, strip(_CLUSTER_QUOTA, "VM_QUOTA/VM/CLUSTER_IDS")),
         (("document_pool",), oneflow.convert),
         (("user_pool",), labels.convert_user),
         (("user_pool", "group_pool"), web_settings.convert),

@@ -1,31 +1,27 @@
 """OpenNebula 7.2."""
 
 from onebaton.series.downgrade.history import UNKNOWN_ACTIONS, clear_actions_above
-from onebaton.series.downgrade.rows import remove
 from onebaton.series.downgrade.step import (
     QUOTAS,
     VM_SETTINGS,
     Declared,
     Downgrade,
     Feature,
-    Subject,
+    strip,
 )
 from onebaton.series.faults import Fault, Precondition, Selector
 from onebaton.series.model import Harmless, Misfit, NewDefault, Series, Systems
 
 _PCI = "(RUNNING_)?PCI_(DEV|NIC)"
 
-
-def _strip_pci_quotas(subject: Subject) -> None:
-    with subject.row.edit() as quotas:
-        remove(quotas, f"VM_QUOTA/VM/*[re:test(name(), '^{_PCI}(_USED)?$')]")
-
-
 _BACK = Downgrade(
     older="7.0.0",
     newer="7.2.0",
     drivers=("datastore/virtiofs", "tm/virtiofs", "tm/purefa", "datastore/purefa"),
-    conversions=((QUOTAS, _strip_pci_quotas), (("history",), clear_actions_above(60))),
+    conversions=(
+        (QUOTAS, strip(f"VM_QUOTA/VM/*[re:test(name(), '^{_PCI}(_USED)?$')]")),
+        (("history",), clear_actions_above(60)),
+    ),
     declared=(
         UNKNOWN_ACTIONS,
         Declared(QUOTAS, rf"VM_QUOTA/VM(#\d+)?/{_PCI}(_USED)?", "PCI quotas are dropped"),
