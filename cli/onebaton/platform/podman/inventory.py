@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from ipaddress import IPv4Network
 
-from onebaton.model.node import Node, NodeSpec, NodeState
+from onebaton.model.node import Node, NodeState
 from onebaton.platform.nodes import (
     Inventory,
     Machine,
@@ -61,20 +61,15 @@ def take_inventory(
 
     They are matched by the id that Terraform gives each container: a foreign one may have any name.
     """
-    recorded: dict[str, Resource] = {}
-    lost: dict[str, Node] = {}
-    for resource in resources:
-        # Terraform stores an input of any type as an object with ``value`` and ``type``.
-        given = (resource.values.get("input") or {}).get("value")
-        recorded[resource.address] = resource
-        if resource.address.startswith(f"{PARTS[0]}["):
-            if isinstance(given, Mapping):
-                keys = ("address", "image", "image_digest", "generation")
-                spec = NodeSpec(node_of(resource.address), *(given[key] for key in keys))
-                lost[spec.name] = Node(spec, NodeState.VANISHED, resource.values["id"])
-            else:
-                # An import was interrupted: repeat it.
-                recorded[resource.address] = replace(resource, values={}, tainted=False)
+    recorded = {resource.address: resource for resource in resources}
+    lost = {
+        container.name: replace(container.node, state=NodeState.VANISHED)
+        for container in list_recorded(recorded.values(), cluster)
+    }
+    for address, resource in recorded.items():
+        if address.startswith(f"{PARTS[0]}[") and node_of(address) not in lost:
+            # An import was interrupted: repeat it.
+            recorded[address] = replace(resource, values={}, tainted=False)
     machines: dict[str, Machine] = {}
     leftovers: dict[str, str] = {}
     foreign_networks: set[str] = set()
@@ -147,6 +142,7 @@ def parse_networks(text: str) -> tuple[PodmanNetwork, ...]:
 def list_recorded(resources: Iterable[Resource], cluster: str) -> Iterator[Container]:
     """The containers that Terraform has created, as if all of them were running."""
     for resource in resources:
+        # Terraform stores an input of any type as an object with ``value`` and ``type``.
         given = (resource.values.get("input") or {}).get("value")
         if resource.address.startswith(f"{PARTS[0]}[") and isinstance(given, Mapping):
             name, instance = node_of(resource.address), resource.values["id"]
