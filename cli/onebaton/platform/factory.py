@@ -69,7 +69,7 @@ def make_platform(
             api_port=config.zone.port,
             router=clone.router if clone is not None else None,
             vip_interfaces=[vip.interface for vip in config.zone.vips],
-            backend=_choose_backend(config, settings.kind),
+            backend=_choose_backend(config),
             **common,
         )
     if not isinstance(settings, AwsConfig):
@@ -83,7 +83,7 @@ def make_platform(
         ssh_port=config.ssh.port,
         packages=config.image.packages,
         ports=(*config.fates.declared.ports, *([monitoring.port] if monitoring else [])),
-        backend=_choose_backend(config, settings.kind, settings.region),
+        backend=_choose_backend(config, settings.region),
         fence=fence,
         ssh=ssh,
         lock=lock,
@@ -101,7 +101,7 @@ def make_module_platform(
     common: dict[str, Any] = {
         "network": config.network,
         "ssh_port": config.ssh.port,
-        "backend": _choose_backend(config, settings.kind),
+        "backend": _choose_backend(config),
         "podman": Podman(config.local_directory / "podman"),
         "qemu": Qemu.find(),
         "lock": lock or ClusterLock(),
@@ -129,13 +129,11 @@ def make_build(config: ClusterConfig, reporter: Reporter, clock: Clock) -> "Plat
     return DiskBuild(*build, kind=settings.kind, images=local / DIRECTORY)
 
 
-def _choose_backend(
-    config: ClusterConfig, kind: str, region: str | None = None
-) -> S3Backend | None:
+def _choose_backend(config: ClusterConfig, region: str | None = None) -> S3Backend | None:
     """Terraform keeps its state beside the cluster's, if that is in S3."""
     if "://" not in config.state:
         return None
-    return S3Backend(config.state, f"terraform/{kind}.tfstate", config.s3, region=region)
+    return S3Backend(config.state, f"terraform/{config.platform.kind}.tfstate", config.s3, region)
 
 
 def _common_arguments(config: ClusterConfig, reporter: Reporter, clock: Clock) -> dict[str, Any]:

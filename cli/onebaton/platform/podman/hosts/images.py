@@ -48,9 +48,7 @@ class HostImages:
         answers = on_each([*map(target_of, hosts)], ask).items()
         return next((host for host, done in answers if not isinstance(done, OnebatonError)), None)
 
-    def send(
-        self, name: str, digest: str, hosts: Iterable[str], holder: SshTarget | None = None
-    ) -> None:
+    def send(self, name: str, digest: str, hosts: Iterable[str], holder: SshTarget | None) -> None:
         """Send each host the layers of an image that it lacks; ``digest`` is its id.
 
         :param holder: the host to take it from, if this machine lacks it.
@@ -156,7 +154,7 @@ class HostImages:
             if isinstance(answer, OnebatonError):
                 self.reporter.warn(f"{host.name} may not keep the previous image: {answer.message}")
 
-    def prune(self, hosts: Iterable[str], discarded: str = "") -> None:
+    def prune(self, hosts: Iterable[str], discarded: str) -> None:
         """Remove unused images from the hosts.
 
         ``discarded`` is the digest of an image that no future node needs; ``*`` for all.

@@ -99,9 +99,7 @@ def target_of(host: str) -> SshTarget:
     return SshTarget(host, host)
 
 
-def survey_host(
-    ssh: Ssh, host: str, settings: PodmanConfig, *, has_router: bool = False
-) -> HostFacts:
+def survey_host(ssh: Ssh, host: str, settings: PodmanConfig, *, has_router: bool) -> HostFacts:
     directories = [volume.directory for volume in settings.mounts]
     script = shell.script(
         "platform/podman/hosts/survey.sh",
