@@ -1,8 +1,6 @@
 """The port ``Drivers`` over ssh."""
 
 import base64
-import io
-import tarfile
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 
@@ -12,6 +10,7 @@ from onebaton.model.world import Member
 from onebaton.node.access.answers import parse_or_raise
 from onebaton.node.access.archives import read_archive
 from onebaton.node.adapter import NodeAdapter
+from onebaton.node.files import File, pack_files
 from onebaton.operations.handover.model import Examination, Parcel, Spool, Stamp, Stamps, Subject
 from onebaton.operations.handover.ports import Drivers
 from onebaton.operations.handover.protocol import parse_results
@@ -38,13 +37,11 @@ class SshDrivers(NodeAdapter, Drivers):
         files["database.sh"] = self._script("operations/handover/database.sh")
         files["stamps.sh"] = self._script("operations/handover/stamps.sh")
         files["release_hooks.sh"] = self._script("operations/handover/release_hooks.sh", id=spool)
-        with tarfile.open(fileobj=(packed := io.BytesIO()), mode="w") as archive:
-            for name, text in files.items():
-                member = tarfile.TarInfo(name)
-                member.size = len(text.encode())
-                archive.addfile(member, io.BytesIO(text.encode()))
+        members = {
+            name: File(text.encode(), 0o644, owner="", group="") for name, text in files.items()
+        }
         script = self._script("operations/handover/keep.sh", id=spool)
-        self._ask(host, script, "keeping oned's drivers", packed.getvalue())
+        self._ask(host, script, "keeping oned's drivers", pack_files(members))
 
     def require_kept(self, host: SshTarget) -> None:
         script = self._script("operations/handover/tell.sh", command="check")
