@@ -7,10 +7,10 @@ of its files. OpenNebula sees at most one version of an entry on a machine; othe
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
 from hashlib import sha256
 
 from onebaton.model.node import SshTarget
+from onebaton.templates import moment
 
 #: The version of an entry that oneadmin cannot read.
 UNREADABLE = "unreadable"
@@ -150,7 +150,7 @@ class SetAside:
     modified: int
 
     def __str__(self) -> str:
-        date = f"{datetime.fromtimestamp(self.modified, UTC):%Y-%m-%d %H:%M:%S} UTC"
+        date = f"{moment(self.modified)} UTC"
         return f"{self.id}: {self.owner} as of {date}, in {self.machine}:{self.location}"
 
 

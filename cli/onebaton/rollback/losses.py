@@ -1,7 +1,6 @@
 """Describes what a rollback loses if it discards the writes since the cut."""
 
 from collections.abc import Sequence
-from datetime import UTC, datetime
 
 from onebaton.errors import OnebatonError
 from onebaton.model.cutover import WritesSinceCut
@@ -9,6 +8,7 @@ from onebaton.model.facts import Unknown
 from onebaton.ports import Databases
 from onebaton.rollback.model import Difference, Sides
 from onebaton.rollback.ports import Comparison
+from onebaton.templates import moment
 from onebaton.util.lists import grouped, name_some
 
 #: The table in which the probes of a rollout write.
@@ -47,8 +47,7 @@ def lost_writes(sides: Sides, databases: Databases) -> tuple[str, ...]:
 def _times(since: WritesSinceCut) -> str:
     if since.first_at is None or since.last_at is None:
         return ""
-    first, last = (datetime.fromtimestamp(at, UTC) for at in (since.first_at, since.last_at))
-    return f", from {first:%Y-%m-%d %H:%M:%S} to {last:%Y-%m-%d %H:%M:%S} UTC"
+    return f", from {moment(since.first_at)} to {moment(since.last_at)} UTC"
 
 
 def compare(comparison: Comparison, sides: Sides) -> Sequence[Difference] | Unknown:

@@ -110,9 +110,8 @@ def find_scheduler_problem(own: Files) -> str | None:
 
 def _places_by_rank(driver: oned_syntax.Statement) -> bool:
     """The other placers need programs that a sandbox lacks."""
-    values = {key: value.text for key, value in reversed(driver.attributes)}
-    placers = re.findall(r"(?:-p|--placer)[ =]*(\S+)", values.get("ARGUMENTS", ""))
-    return values.get("EXECUTABLE") == "one_sched" and {*placers} <= {"rank"}
+    placers = re.findall(r"(?:-p|--placer)[ =]*(\S+)", driver.attribute("ARGUMENTS") or "")
+    return driver.attribute("EXECUTABLE") == "one_sched" and {*placers} <= {"rank"}
 
 
 def _make_sched_conf(text: str, place: Place) -> str:
