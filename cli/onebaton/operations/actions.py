@@ -98,11 +98,6 @@ def retry(vm: VmOperation) -> Once:
     return Once(("onevm", "recover", "--retry", str(vm.id)))
 
 
-def run_sql(statement: str) -> Call:
-    """Through Raft, for a state that no call can set."""
-    return Call("system.sql", (statement, False))
-
-
 def run_rbd(host: str, volume: Volume, *words: str, removes_data: bool = False) -> Program:
     return Program(host, ("rbd", *volume.login, *words), removes_data=removes_data)
 

@@ -70,8 +70,10 @@ def _release(source: CloneSource, clone: int) -> Call:
 
 
 def _replace(image: int, changes: Mapping[str, str]) -> Call:
+    """Change the image's row through Raft, for a state that no call can set."""
     body = "body"
     for old, new in changes.items():
         body = f"REPLACE({body}, '{old}', '{new}')"
     unchanged = "".join(f" AND INSTR(body, '{old}') > 0" for old in changes)
-    return actions.run_sql(f"UPDATE image_pool SET body = {body} WHERE oid = {image:d}{unchanged}")
+    statement = f"UPDATE image_pool SET body = {body} WHERE oid = {image:d}{unchanged}"
+    return Call("system.sql", (statement, False))

@@ -34,16 +34,12 @@ def has_diverged(name: str, index: int, cut_index: int) -> Finding:
     )
 
 
-def explain_obstacles(obstacles: Sequence[Finding]) -> BlockedError:
-    return BlockedError(
-        f"a rollback cannot keep the writes since the cut: {plural(len(obstacles), 'obstacle')}",
-        findings=obstacles,
-        details=[*map(str, obstacles)],
-        resolution="Remove these obstacles, then run the same command again. To roll back without "
-        "the writes: onebaton rollback --discard-writes",
-    )
-
-
 def refuse_obstacles(obstacles: Sequence[Finding]) -> None:
     if blocking := [one for one in obstacles if one.blocks]:
-        raise explain_obstacles(blocking)
+        raise BlockedError(
+            f"a rollback cannot keep the writes since the cut: {plural(len(blocking), 'obstacle')}",
+            findings=blocking,
+            details=[*map(str, blocking)],
+            resolution="Remove these obstacles, then run the same command again. To roll back "
+            "without the writes: onebaton rollback --discard-writes",
+        )

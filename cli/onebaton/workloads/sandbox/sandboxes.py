@@ -50,10 +50,6 @@ class Sandboxes:
     node: SshTarget
     reporter: Reporter
 
-    @property
-    def _machines(self) -> dict[Place, SshTarget]:
-        return {OLD: self.server, NEW: self.node}
-
     def read_settings(self) -> dict[Place, Files]:
         """The node's ``oned.conf`` is the one that it gets when it is next configured."""
         basis = BASIS[ONED_CONF]
@@ -115,7 +111,7 @@ class Sandboxes:
     def _copy_programs(self) -> None:
         ssh = self.nodes.ssh
         timeout_s = LONG_TIMEOUT_S * ssh.deadline_factor
-        for place, source in self._machines.items():
+        for place, source in ((OLD, self.server), (NEW, self.node)):
             what = f"copying OpenNebula from {source.name} into a sandbox"
             pack = shell.script("workloads/sandbox/pack.sh")
             unpack = shell.script("workloads/sandbox/unpack.sh", root=place.root, uid=place.uid)
