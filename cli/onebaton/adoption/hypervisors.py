@@ -10,7 +10,6 @@ from onebaton import shell
 from onebaton.model.facts import Unknown
 from onebaton.model.node import SshTarget
 from onebaton.node.access.ssh import Ssh
-from onebaton.zone.answer_xml import parse_answer
 from onebaton.zone.api import OneZone
 
 #: Only a few hosts are needed, so a large cloud is sampled: the ones with the most free memory.
@@ -61,7 +60,7 @@ def ask_hypervisors(
     api: OneZone, endpoint: str, ssh: Ssh, front_end: SshTarget, remote: str
 ) -> dict[str, tuple[int, str]]:
     """The exit status and the last line of a script on each hypervisor, by its name."""
-    names = list_kvm_hosts(str(api.request(endpoint, "hostpool.info")))
+    names = list_kvm_hosts(api.read_xml(endpoint, "hostpool.info"))
     if not names:
         return {}
     script = shell.script(
@@ -73,7 +72,7 @@ def ask_hypervisors(
     return {row[0]: (int(row[1]), row[2]) for row in sorted(rows) if len(row) == 3}
 
 
-def list_kvm_hosts(pool: str) -> list[str]:
+def list_kvm_hosts(pool: ElementTree.Element) -> list[str]:
     """The names of the hosts that are on, from the answer to ``one.hostpool.info``."""
 
     def free_kib(host: ElementTree.Element) -> int:
@@ -83,7 +82,7 @@ def list_kvm_hosts(pool: str) -> list[str]:
 
     hosts = [
         host
-        for host in parse_answer(pool, "hostpool.info")
+        for host in pool
         if host.findtext("VM_MAD") in ("kvm", "qemu") and host.findtext("STATE") in _MONITORED
     ]
     hosts.sort(key=free_kib, reverse=True)

@@ -1,8 +1,6 @@
 """Writes the section ``inventory``; doubtful entries are commented out."""
 
-import io
 import re
-import tarfile
 import textwrap
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
@@ -16,6 +14,7 @@ from onebaton.configuration.carried import read_paths
 from onebaton.errors import writing
 from onebaton.model.node import SshTarget
 from onebaton.node.access.ssh import Ssh
+from onebaton.node.files import read_files
 
 #: The section's lists, in output order.
 _DECLARED = [f"declared.{name}" for name in DeclaredConfig.model_fields]
@@ -120,11 +119,10 @@ def fetch_baked(
     paths = sorted(path for path in plain if any(covers(entry, path) for entry in entries))
     if not paths:
         return []
-    with tarfile.open(fileobj=io.BytesIO(read_paths(ssh, hosts, paths, plain.__contains__))) as tar:
-        for member in tar:
-            if member.isfile() and (content := tar.extractfile(member)) is not None:
-                with writing(path := directory / member.name):
-                    path.parent.mkdir(parents=True, exist_ok=True)
-                    path.write_bytes(content.read())
-                    path.chmod(0o755 if member.mode & 0o100 else 0o644)
+    for name, file in read_files(read_paths(ssh, hosts, paths, plain.__contains__)).items():
+        if not file.link:
+            with writing(path := directory / name):
+                path.parent.mkdir(parents=True, exist_ok=True)
+                path.write_bytes(file.content)
+                path.chmod(0o755 if file.mode & 0o100 else 0o644)
     return paths

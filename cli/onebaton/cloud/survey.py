@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator
+from functools import partial
 from xml.etree import ElementTree
 
 from onebaton import shell
@@ -18,7 +19,6 @@ from onebaton.model.survey import (
 )
 from onebaton.model.world import Member
 from onebaton.series.catalogue import is_older_series
-from onebaton.zone.answer_xml import parse_answer
 from onebaton.zone.api import OneZone
 from onebaton.zone.datastores import find_container_obstacles
 
@@ -37,10 +37,7 @@ _PACKAGE = re.compile(
 
 def survey_cloud(probe: Probe, api: OneZone, leader: Member, *, log_in: Logins) -> CloudSurvey:
     """List the users of drivers, and ask the hypervisors that ``log_in`` selects."""
-
-    def read(method: str, *parameters: int) -> ElementTree.Element:
-        return parse_answer(api.request(leader.server.endpoint, method, *parameters), method)
-
+    read = partial(api.read_xml, leader.server.endpoint)
     hosts, datastores = read("hostpool.info"), read("datastorepool.info")
     users = (*_list_users(hosts, datastores, read("vnpool.info", *_ALL)),)
     machines = {host.findtext("NAME", ""): host for host in filter(is_machine, hosts)}

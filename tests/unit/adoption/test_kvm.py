@@ -10,6 +10,7 @@ from onebaton.adoption.hypervisors import list_kvm_hosts, parse_candidate
 from onebaton.adoption.inventory import Inventory, fate_of
 from onebaton.adoption.item import Item
 from onebaton.errors import ConfigError
+from onebaton.zone.answer_xml import parse_answer
 
 STORAGE = {slot: [f"10.2.{n}.{i}/16" for i in (1, 2, 3)] for n, slot in enumerate("ab")}
 
@@ -74,7 +75,8 @@ def test_only_kvm_hosts_that_are_on_are_asked():
         f"<HOST_SHARE><MAX_MEM>{free}</MAX_MEM></HOST_SHARE></HOST>"
         for name, driver, state, free in hosts
     )
-    assert list_kvm_hosts(f"<HOST_POOL>{pool}</HOST_POOL>") == ["free", "full"]
+    answer = parse_answer(f"<HOST_POOL>{pool}</HOST_POOL>", "hostpool.info")
+    assert list_kvm_hosts(answer) == ["free", "full"]
 
 
 def test_interfaces_and_shares_decide_items_of_the_inventory(tmp_path):

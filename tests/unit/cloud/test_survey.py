@@ -17,6 +17,7 @@ from onebaton.errors import StepFailedError, UnavailableError
 from onebaton.model.facts import Unknown
 from onebaton.model.survey import CloudSurvey, DriverUser, HostMemory, HostSoftware
 from onebaton.process import Completed
+from onebaton.zone.api import OneZone
 
 #: Each machine is a directory, with its os-release and its package manager's output.
 TOOLS = {
@@ -65,6 +66,8 @@ class Lab:
 
     def request(self, _endpoint: str, method: str, *_parameters: object) -> str:
         return f"<POOL>{self.pools.get(method.removesuffix('pool.info'), '')}</POOL>"
+
+    read_xml = OneZone.read_xml
 
     def run(self, _host: object, script: str, *, stdin: str, timeout_s: float, what: str):
         if not self.is_reachable:
