@@ -9,6 +9,7 @@ from typing import cast
 
 from onebaton.adoption.adopt import copy_key
 from onebaton.adoption.document import Draft
+from onebaton.adoption.draft import draft_federation
 from onebaton.adoption.foreign import ForeignMachine
 from onebaton.adoption.image import (
     LOGIN_FILE,
@@ -77,9 +78,7 @@ def write_settings(access: Access, release: Release, found: ZoneMachines, ssh: S
     zone = {"name": "assess", "size": 1, "id": found.zone.id, "vip": _VIP}
     zone["port"] = int(machine.settings.get("PORT", "2633"))
     zone["credentials"] = {"user": access.user, "password": password}
-    if (role := machine.settings.get("FEDERATION/MODE", "").lower()) in ("master", "slave"):
-        master = machine.settings.get("FEDERATION/MASTER_ONED", "")
-        zone["federation"] = {"role": role, **({"master": master} if master else {})}
+    zone |= draft_federation(draft, machine)
     key = str(access.ssh_key.absolute())
     draft.settings |= {
         "zone": zone,

@@ -209,7 +209,7 @@ def _zone(draft: Draft, found: ForeignZone, platform: str, base: Path) -> dict[s
     settings: dict[str, object] = {"name": name, "size": found.size}
     if found.zone.id:
         settings["id"] = found.zone.id
-    settings |= _federation(draft, machine)
+    settings |= draft_federation(draft, machine)
     port = int(machine.settings.get("PORT", "2633"))
     if port != 2633:
         settings["port"] = port
@@ -255,7 +255,7 @@ def _zone(draft: Draft, found: ForeignZone, platform: str, base: Path) -> dict[s
     return settings
 
 
-def _federation(draft: Draft, machine: ForeignMachine) -> dict[str, object]:
+def draft_federation(draft: Draft, machine: ForeignMachine) -> dict[str, object]:
     role = machine.settings.get("FEDERATION/MODE", "").lower()
     if role not in ("master", "slave"):
         return {}
