@@ -46,10 +46,6 @@ def list_losses(found: ForeignZone) -> Iterator[str]:
             f"the SAN of the datastore {san.subjects[0]}: {san.evidence}. {san.remedy} Or give new "
             "nodes the SAN, and bake package:lvm2"
         )
-    yield from _machine_losses(found)
-
-
-def _machine_losses(found: ForeignZone) -> Iterator[str]:
     for name, why in found.unread.items():
         yield f"the machine of {name}, which ssh does not reach: {why}"
     for name, machine in found.machines.items():

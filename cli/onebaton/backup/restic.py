@@ -268,13 +268,9 @@ class Restic:
         try:
             yield
         except ProgramError as error:
-            if not _is_restics(error):
+            if Path(error.completed.argv[0]).name != "restic":
                 raise
             raise restic_errors.explain(error, what, self.place) from None
-
-
-def _is_restics(error: ProgramError) -> bool:
-    return Path(error.completed.argv[0]).name == "restic"
 
 
 def _is_ours(output: Mapping[str, Any]) -> bool:
