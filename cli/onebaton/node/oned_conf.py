@@ -170,7 +170,7 @@ def replace_values(text: str, values: Mapping[Value, str]) -> str:
 def set_attribute(text: str, name: str, attribute: str, value: str, *, file: str) -> str:
     found = find(parse(text, file=file), name)
     if found is None:
-        return text.rstrip("\n") + f"\n\n{name} = [\n    {attribute} = {quote(value)}\n]\n"
+        return text.rstrip("\n") + f"\n\n{format_list(name, {attribute: value})}\n"
     if found.value is not None:
         raise ConfigSyntaxError(
             f"{file}: {name} should be a list in brackets",
@@ -178,7 +178,7 @@ def set_attribute(text: str, name: str, attribute: str, value: str, *, file: str
         )
     for key, old in found.attributes:
         if key == attribute:
-            return text[: old.start] + quote(value) + text[old.end :]
+            return replace_values(text, {old: value})
     opening = text.index("[", found.start) + 1
     comma = "," if found.attributes else ""
     return f"{text[:opening]}\n    {attribute} = {quote(value)}{comma}{text[opening:]}"

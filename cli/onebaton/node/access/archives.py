@@ -1,6 +1,7 @@
 """Reads archives with secrets from machines. They stay in memory, and no error shows them."""
 
 import os
+from contextlib import suppress
 from functools import partial
 
 from onebaton.concurrency.parallel import in_background
@@ -44,8 +45,5 @@ def read_archive(
 
 def _feed(pipe: Pipe, content: bytes) -> None:
     """Write the script's input. If it has already exited, its status gives the reason."""
-    try:
-        with pipe.stdin as stream:
-            stream.write(content)
-    except BrokenPipeError:
-        return
+    with suppress(BrokenPipeError), pipe.stdin as stream:
+        stream.write(content)

@@ -12,10 +12,9 @@ from onebaton import shell
 from onebaton.model.node import SshTarget
 from onebaton.model.zone import Hypervisor
 from onebaton.node.access.answers import parse_or_raise
-from onebaton.node.access.ssh import Ssh
+from onebaton.node.access.ssh import SHORT_TIMEOUT_S, Ssh
 from onebaton.ports import Hypervisors
 
-QUERY_TIMEOUT_S = 30.0
 #: For the answer of one hypervisor, and of all.
 ANSWER_TIMEOUT_S, ANSWERS_TIMEOUT_S = 15, 600.0
 
@@ -39,7 +38,7 @@ class SshHypervisors(Hypervisors):
     def outdated(self, leader: SshTarget, *, every: bool = False) -> tuple[Hypervisor, ...]:
         script = shell.script("node/drivers/hypervisors.sh", database=self.database)
         what = "listing hypervisors with outdated drivers"
-        done = self.ssh.run(leader, script, timeout_s=QUERY_TIMEOUT_S, what=what)
+        done = self.ssh.run(leader, script, what=what)
         return parse_or_raise(leader.name, lambda: find_outdated(done.stdout, every=every))
 
     def update(self, leader: SshTarget, chosen: Sequence[Hypervisor], *, timeout_s: float) -> bool:
@@ -51,7 +50,7 @@ class SshHypervisors(Hypervisors):
             timeout_s=f"{timeout_s:.0f}",
         )
         what = "updating the drivers of hypervisors"
-        done = self.ssh.run(leader, script, timeout_s=timeout_s + QUERY_TIMEOUT_S, what=what)
+        done = self.ssh.run(leader, script, timeout_s=timeout_s + SHORT_TIMEOUT_S, what=what)
         return done.stdout.strip() != "failed"
 
     def find_lacking(self, leader: SshTarget, hosts: Sequence[Hypervisor]) -> Mapping[int, str]:

@@ -32,6 +32,7 @@ from onebaton.node.database.mariadb import SLOWEST_BYTES_S, WHOLE_S, sql, standb
 from onebaton.node.database.object_xml import UNREACHABLE_ENDPOINTS
 from onebaton.node.raft.raft_log import POSITION_SQL, position_of
 from onebaton.ports import Clock
+from onebaton.util.lists import group_rows
 
 #: States of the unit in which ``oned`` may run.
 _ACTIVE = frozenset({"active", "activating", "deactivating", "reloading"})
@@ -181,12 +182,12 @@ class Examiner:
         script = shell.script("node/inspection/check_sqlite.sh", limit=NAMED_MISFITS)
         timeout_s = WHOLE_S + (found.database_bytes or 0) / SLOWEST_BYTES_S
         output = self.ssh.run(host, script, timeout_s=timeout_s, what="checking SQLite").stdout
-        rows = [line.split("\t") for line in output.splitlines()]
-        misfits = (row[1:] for row in rows if row[0] == "misfit")
+        rows = group_rows(output)
+        misfits = rows.get("misfit", [])
         return replace(
             found,
             has_sqlite=True,
-            corruption="".join(row[1] for row in rows if row[0] == "corrupt"),
+            corruption="".join(row[0] for row in rows.get("corrupt", [])),
             misfits=tuple(
                 f"{table}, {key}, {column}: {why}" for table, key, column, why in misfits
             ),
