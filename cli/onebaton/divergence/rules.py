@@ -46,10 +46,8 @@ def may_be_stale(skipped: Entry, later: Entry | None) -> bool:
     return later is not None and later.term != skipped.term and not later.is_repair
 
 
-def was_overwritten(previous: Entry | None, skipped: Entry, later: Entry | None) -> bool:
-    """Whether the later write may be stale, and has undone the skipped one."""
-    if later is None or not may_be_stale(skipped, later):
-        return False
+def was_overwritten(previous: Entry | None, skipped: Entry, later: Entry) -> bool:
+    """Whether a later write that :func:`may_be_stale` has undone the skipped one."""
     verbs = skipped.write.verb, later.write.verb
     if verbs in ((Verb.DELETE, Verb.UPDATE), (Verb.INSERT, Verb.INSERT)):
         return True

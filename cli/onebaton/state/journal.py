@@ -46,13 +46,12 @@ class Journal:
         self.run = run
         self._number = 0
 
-    def write(self, event: Event, *, step: str = "", text: str = "") -> Entry:
+    def write(self, event: Event, *, step: str = "", text: str = "") -> None:
         self._number += 1
         initiator = self._initiator if self._number == 1 else None
         entry = Entry(self.run, self._number, self._clock.now(), event, step, text, initiator)
         key = f"journal/{self.run}/{self._number:05d}.json"
         self._store.write(key, json.dumps(asdict(entry)).encode())
-        return entry
 
 
 def read(store: Store, run: str) -> Iterator[Entry]:

@@ -30,13 +30,10 @@ _PAGED = {
 def read_pool(api: OneZone, endpoint: str, pool: Pool) -> Iterator[Element]:
     """Yield all objects of a pool, without terminated VMs. Each is valid only until the next."""
     if pool in _UNPAGED:
-        return _read_whole(api, endpoint, *_UNPAGED[pool])
+        method, tag = _UNPAGED[pool]
+        return stream_objects(api.request(endpoint, method), method, tag)
     method, tag, filters = _PAGED[pool]
     return _read_pages(api, endpoint, method, tag, *filters)
-
-
-def _read_whole(api: OneZone, endpoint: str, method: str, tag: str) -> Iterator[Element]:
-    return stream_objects(api.request(endpoint, method), method, tag)
 
 
 def _read_pages(

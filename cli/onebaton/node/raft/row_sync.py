@@ -115,7 +115,7 @@ class MariaDbReader:
         return f"HEX(CAST(`{name}` AS BINARY))"
 
     def _text(self, text: str) -> str:
-        return _unhex(text)
+        return f"UNHEX('{bytes.fromhex(text).hex()}')"
 
     def _entry(self, table: Table) -> str:
         key = ", ',', ".join(map(self._hex, table.key)) or "''"
@@ -275,7 +275,3 @@ def _sync_table(
 
 def in_chunks(keys: Sequence[str]) -> list[Sequence[str]]:
     return [keys[begin : begin + CHUNK_ROWS] for begin in range(0, len(keys), CHUNK_ROWS)]
-
-
-def _unhex(text: str) -> str:
-    return f"UNHEX('{bytes.fromhex(text).hex()}')"
