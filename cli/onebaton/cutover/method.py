@@ -11,7 +11,7 @@ from onebaton.cutover.downtime import Downtime
 from onebaton.cutover.new_leader import NewLeader, forget
 from onebaton.cutover.old_generation import OldGeneration
 from onebaton.cutover.single import prepare_solo
-from onebaton.errors import RefusedError, StepFailedError
+from onebaton.errors import RefusedError
 from onebaton.model.facts import FrontEndFacts
 from onebaton.model.node import SshTarget
 from onebaton.rollout.steps.files import FileHandOver
@@ -88,11 +88,3 @@ class CutMethod(ABC):
     def _copy_last_images(self) -> None:
         with self.downtime.timed("last images copied"):
             self.files.finish(self.downtime.require_time)
-
-
-def require_reached(host: SshTarget, reached: int, index: int | None) -> None:
-    if reached != index:
-        raise StepFailedError(
-            f"{host.name} is at log index {reached} and should be at {index}",
-            resolution="Run the same command again.",
-        )

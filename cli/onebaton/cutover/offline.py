@@ -1,9 +1,13 @@
 """The cut by offline migration: the whole database is migrated during the downtime."""
 
 from onebaton.concurrency.parallel import in_background
-from onebaton.cutover.method import CutMethod, require_reached
+from onebaton.cutover.method import CutMethod
 from onebaton.model.facts import FrontEndFacts
-from onebaton.rollout.steps.proof import require_parity_before_start, ship_until_caught_up
+from onebaton.rollout.steps.proof import (
+    require_at_index,
+    require_parity_before_start,
+    ship_until_caught_up,
+)
 
 
 class OfflineCut(CutMethod):
@@ -34,7 +38,7 @@ class OfflineCut(CutMethod):
             with self.downtime.timed("last records shipped"):
                 ctx.frontends.raft.ship_log(self.old.source, self.new.host, up_to=index)
                 reached = ctx.frontends.raft.log_position(self.new.host).last_applied
-                require_reached(self.new.host, reached, index)
+                require_at_index(self.new.host.name, reached, index)
             ctx.cutover.databases.list_alone(self.new.host, server=self.new.server)
         with self.downtime.timed("database migrated"):
             left_s = self.downtime.require_time()

@@ -5,14 +5,14 @@ from contextlib import ExitStack, contextmanager
 from functools import partial
 
 from onebaton.concurrency.parallel import in_background, on_all, on_each
-from onebaton.cutover.method import CutMethod, require_reached
+from onebaton.cutover.method import CutMethod
 from onebaton.cutover.prepare import hold, require_replica_parity, start_followers
 from onebaton.errors import DeadlineError, OnebatonError, StepFailedError
 from onebaton.model.cutover import SETTINGS
 from onebaton.model.facts import FrontEndFacts, PremigrationStage
 from onebaton.model.node import SshTarget
 from onebaton.rollout.observed import stage_of
-from onebaton.rollout.steps.proof import require_parity_before_start
+from onebaton.rollout.steps.proof import require_at_index, require_parity_before_start
 
 
 class StandbyCut(CutMethod):
@@ -68,7 +68,7 @@ class StandbyCut(CutMethod):
                 self.downtime.require_time()
                 raise
             unfenced.result()
-        require_reached(self.new.host, batch.reached.last_applied, index)
+        require_at_index(self.new.host.name, batch.reached.last_applied, index)
         if SETTINGS in batch.rows:
             ctx.reporter.warn(
                 f"the default quotas were changed in the last seconds: {self.new.server.name} "
@@ -101,7 +101,7 @@ class StandbyCut(CutMethod):
             batch = ctx.cutover.copies.follow(
                 self.old.source, host, up_to=index, timeout_s=timeout_s
             )
-            require_reached(host, batch.reached.last_applied, index)
+            require_at_index(host.name, batch.reached.last_applied, index)
             require_parity_before_start(ctx, self.new.host, host, outside=True)
             ctx.cutover.copies.mark_complete(host)
 

@@ -53,7 +53,7 @@ def with_facts(
     return replace(world, members=members, node_facts=outside)
 
 
-def without_nodes(world: World, names: Container[str] = ()) -> World:
+def without_nodes(world: World, names: Container[str]) -> World:
     """The world without these nodes, and without those that vanished: see ``desired_nodes``."""
     staying = desired_nodes(world.nodes, gone=names)
     nodes = tuple(node for node in world.nodes if node.spec in staying)

@@ -97,7 +97,7 @@ def leads(ctx: StepContext, server: Server) -> bool:
         return False
 
 
-def wait_leads(ctx: StepContext, server: Server, *, interval_s: float = 0.5) -> None:
+def wait_leads(ctx: StepContext, server: Server) -> None:
     def poll() -> bool | Pending:
         state = ctx.api.raft_status(server.endpoint).state
         return state is RaftState.LEADER or Pending(state.name.lower())
@@ -106,7 +106,6 @@ def wait_leads(ctx: StepContext, server: Server, *, interval_s: float = 0.5) -> 
         f"{server.name} to lead",
         poll,
         timeout_s=ctx.timeouts.election_s,
-        interval_s=interval_s,
         through_refusals=True,
     )
 
@@ -353,6 +352,14 @@ def require_parity_or_stop(ctx: StepContext, source: SshTarget, host: SshTarget)
         raise
 
 
+def require_at_index(name: str, reached: int, index: int | None) -> None:
+    if reached != index:
+        raise StepFailedError(
+            f"{name} is at log index {reached} and should be at {index}",
+            resolution="Run the same command again.",
+        )
+
+
 def require_parity_after_catch_up(
     ctx: StepContext,
     source: SshTarget,
@@ -378,12 +385,7 @@ def require_parity_after_catch_up(
         position, ours = ctx.frontends.raft.table_checksums(source)
         bring(position.last_applied)
         reached, theirs = read()
-        if reached.last_applied != position.last_applied:
-            raise StepFailedError(
-                f"{target} is at log index {reached.last_applied} and should be at "
-                f"{position.last_applied}",
-                resolution="Run the same command again.",
-            )
+        require_at_index(target, reached.last_applied, position.last_applied)
         differing = [table for table in differing_tables(ours, theirs) if table not in equal]
         equal |= ours.keys() - differing
         if not differing:
