@@ -89,7 +89,8 @@ def plan_roll(desired: DesiredState, world: World) -> Plan:
         return recovery
     refuse_if_any(desired.zone, [*same_schema_only(situation)], retry_command="onebaton plan")
     if situation.cutting:
-        cutover.require_continuable(situation)
+        found = [*cutover.continuable(situation)]
+        refuse_if_any(desired.zone, found, retry_command="onebaton rollout")
     elif situation.needs_cut_over:
         require_gates(situation, but=ROLL_GATES, also=CUT_GATES)
     else:
@@ -243,7 +244,7 @@ def _rehearsed_cut(situation: Situation, *, dated: bool) -> str:
     """Describe the rehearsal of a cut-over that has not begun, as the end of its reason."""
     cut = situation.desired.cut
     found = cut.rehearsal
-    if found is None or (situation.world.last_cutover is not None and situation.cutting):
+    if found is None or situation.cutting:
         return ""
     ran = f" by {', '.join(found.migrators)}" if found.migrators else ""
     forecast_s = found.outage_s(situation.method)

@@ -17,13 +17,11 @@ from onebaton.rollout.steps.hand_over import DRAIN_S
 from onebaton.rollout.steps.proof import wait_one_vip_holder
 from onebaton.rollout.steps.step import StepContext, host_of
 
-OldServers = Mapping[Server, SshTarget]
-
 
 @dataclass(frozen=True, slots=True)
 class OldGeneration:
     ctx: StepContext
-    servers: OldServers
+    servers: Mapping[Server, SshTarget]
     leader: Server
 
     @classmethod

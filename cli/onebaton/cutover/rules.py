@@ -22,12 +22,12 @@ rules of a roll.
 from collections.abc import Collection, Iterator
 
 from onebaton.cutover.limits import METHODS, allowed_outage_s
-from onebaton.cutover.prepare import Hold, Prepare
+from onebaton.cutover.prepare import COMPLETE_STAGES, Hold, Prepare
 from onebaton.cutover.single import AssignVip, KeepHypervisor
 from onebaton.cutover.step import CutOver
 from onebaton.model.cutover import CutoverState
 from onebaton.model.facts import PremigrationStage, describe_bound
-from onebaton.model.finding import Finding, refuse_if_any
+from onebaton.model.finding import Finding
 from onebaton.model.node import NodeSpec
 from onebaton.rollout.federation_gates import refuse_shared_changes
 from onebaton.rollout.gates import (
@@ -86,7 +86,7 @@ def catalogue_consistent(situation: Situation) -> Iterator[Finding]:
 def not_newer(situation: Situation) -> Iterator[Finding]:
     """Check that the image's schema is not older than the zone's: migrators cannot go back."""
     schema, required = situation.schema, situation.desired.image.schema
-    if schema is None or any(True for _ in not_older(situation)):
+    if schema is None or any(not_older(situation)):
         return
     if version_key(schema.local) > version_key(required.local):
         yield Finding(
@@ -274,13 +274,7 @@ CUT_GATES: tuple[Gate, ...] = (
 )
 
 
-def require_continuable(situation: Situation) -> None:
-    refuse_if_any(
-        situation.desired.zone, [*_not_continuable(situation)], retry_command="onebaton rollout"
-    )
-
-
-def _not_continuable(situation: Situation) -> Iterator[Finding]:
+def continuable(situation: Situation) -> Iterator[Finding]:
     last_cutover, image = situation.world.last_cutover, situation.desired.image
     if last_cutover is None:
         return
@@ -422,17 +416,14 @@ def _completed(situation: Situation, first: str) -> tuple[str, ...]:
         and (facts := situation.facts_of(spec)) is not None
         and facts.premigrated is not None
         and facts.premigrated.replica is not None
-        and stage_of(facts) in (PremigrationStage.MIGRATED, PremigrationStage.HELD)
+        and stage_of(facts) in COMPLETE_STAGES
     )
 
 
 def is_prepared(situation: Situation, spec: NodeSpec) -> bool:
     """Whether the node holds a copy that was pre-migrated and follows the zone."""
     facts = situation.facts_of(spec)
-    if facts is None or stage_of(facts) not in (
-        PremigrationStage.MIGRATED,
-        PremigrationStage.HELD,
-    ):
+    if facts is None or stage_of(facts) not in COMPLETE_STAGES:
         return False
     return facts.schema == situation.desired.image.schema and is_seeded(situation, spec)
 

@@ -41,6 +41,3 @@ class StepNumbers:
 
     def list_left(self) -> Sequence[str]:
         return self.ids[self._reached :]
-
-    def count_left(self) -> int:
-        return len(self.list_left())

@@ -19,7 +19,7 @@ def test_skipped_and_unplanned_steps_leave_no_gap():
 
 
 def test_a_resumed_run_continues_them():
-    assert StepNumbers.resume(PLAN, PLAN[1:]).count_left() == 3
+    assert len(StepNumbers.resume(PLAN, PLAN[1:]).list_left()) == 3
     assert StepNumbers.resume(PLAN, ["cut"]).label("cut") == "[3/4]"
     assert StepNumbers.resume(PLAN, ["hosts:1"]).label("hosts:1") == "[4/4]"
 

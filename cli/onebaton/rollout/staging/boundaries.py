@@ -51,7 +51,7 @@ class PauseAfterStage(StageStep):
     def take(self, staged: StagedPlan) -> NextAction:
         if not staged.remaining or self.until not in staged.over:
             return NextAction.GO
-        left = plural(self.numbers.count_left(), "step is", "steps are")
+        left = plural(len(self.numbers.list_left()), "step is", "steps are")
         text = f"stopped after the stage {self.until}, as asked: {left} left"
         self.runner.events.emit(
             Paused("stopped", self.finish_command, (text, staged.describe_wait()))
