@@ -64,7 +64,7 @@ def load(
     if migrate is not None:
         migrate(data)
     if version is not None:
-        file.override(data, ("image", "version"), version)
+        file.override(data.get("image"), ("image", "version"), version)
     if state is not None:
         file.override(data, ("state",), state if "://" in state else str(Path(state).absolute()))
     changes = path.with_name(DEFAULT_DIRECTORY)

@@ -363,17 +363,12 @@ class SecretSource(Section):
         return self
 
 
-def secrets_in(section: Section, prefix: str = "") -> Iterator[tuple[str, SecretSource]]:
+def secrets_in(
+    settings: Section | dict[str, object], prefix: str = ""
+) -> Iterator[tuple[str, SecretSource]]:
     """Every secret that a configuration names, by its dotted key."""
-    for name in type(section).model_fields:
-        value = getattr(section, name)
+    for name, value in dict(settings).items():
         if isinstance(value, SecretSource):
             yield f"{prefix}{name}", value
-        elif isinstance(value, Section):
+        elif isinstance(value, Section | dict):
             yield from secrets_in(value, f"{prefix}{name}.")
-        elif isinstance(value, dict):
-            for key, entry in value.items():
-                if isinstance(entry, SecretSource):
-                    yield f"{prefix}{name}.{key}", entry
-                elif isinstance(entry, Section):
-                    yield from secrets_in(entry, f"{prefix}{name}.{key}.")

@@ -142,11 +142,10 @@ class YamlFile:
             raise self.error()
         return self._mapping(root, ())
 
-    def override(self, data: dict[str, object], location: tuple[str, ...], value: str) -> None:
+    def override(self, section: object, location: tuple[str, ...], value: str) -> None:
         """Set a value from the command line, if the file has its section."""
-        inner = _parent(data, location)
-        if inner is not None:
-            inner[location[-1]] = value
+        if isinstance(section, dict):
+            section[location[-1]] = value
             self.lines[location] = _COMMAND_LINE
             self.unreadable.discard(location)
             self.errors = {known for known in self.errors if known[1] != dotted(location)}
@@ -371,13 +370,6 @@ def no_break_hint(text: str) -> str:
         if "\xa0" in line.partition("#")[0]:
             return f" (line {number} has a no-break space: replace it with a normal space)"
     return ""
-
-
-def _parent(data: dict[str, object], location: Location) -> dict[str, object] | None:
-    inner: object = data
-    for key in location[:-1]:
-        inner = inner.get(key) if isinstance(inner, dict) else None
-    return inner if isinstance(inner, dict) else None
 
 
 def dotted(location: Location) -> str:
