@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from onebaton.configuration.onecfg import RANK, SCHEDULER
 from onebaton.configuration.settings.arguments import is_list, merge_arguments
 from onebaton.configuration.settings.nested import Setting, Values
 from onebaton.util.lists import grouped
@@ -43,11 +44,8 @@ class Edit(NamedTuple):
     after: str | None
 
 
-def find_lost(files: Mapping[str, Versions], successors: Mapping[str, str]) -> list[Edit]:
-    """List the edits that have no effect.
-
-    :param successors: for a file that the release lacks, the one that has its settings now.
-    """
+def find_lost(files: Mapping[str, Versions]) -> list[Edit]:
+    """List the edits that have no effect."""
     displaced: list[Edit] = []
     arrivals: list[Edit] = []
     for name, file in files.items():
@@ -59,7 +57,7 @@ def find_lost(files: Mapping[str, Versions], successors: Mapping[str, str]) -> l
     lost = []
     for alike in grouped(((edit.before, edit.after), edit) for edit in displaced).values():
         lost += _without_moved(alike, arrivals)
-    return [edit for edit in lost if not _is_in_successor(edit, files, successors)]
+    return [edit for edit in lost if not _is_in_successor(edit, files)]
 
 
 def _without_moved(alike: Sequence[Edit], arrivals: Sequence[Edit]) -> list[Edit]:
@@ -94,11 +92,9 @@ def _is_in_effect(edit: Edit, file: Versions) -> bool:
     return merged is not None and merged == merge_arguments(value, value, value)
 
 
-def _is_in_successor(
-    edit: Edit, files: Mapping[str, Versions], successors: Mapping[str, str]
-) -> bool:
-    successor = files.get(successors.get(edit.file, ""))
-    return successor is not None and successor.final.get(edit.setting) == edit.after
+def _is_in_successor(edit: Edit, files: Mapping[str, Versions]) -> bool:
+    """Whether an edit of the scheduler's file is in the file that has its settings now."""
+    return edit.file == SCHEDULER and files[RANK].final.get(edit.setting) == edit.after
 
 
 def _last_name(edit: Edit) -> tuple[str, ...]:

@@ -80,8 +80,7 @@ def review(edited: Edited, migrated: Collection[str], results: Files, image: Fil
         elif file := found.files.get(BASIS.get(name, name)):
             final[name] = written[name] = file
     versions = {name: reader.read_versions(name, final) for name in names}
-    lost = find_lost(versions, {onecfg.SCHEDULER: onecfg.RANK})
-    lost = [edit for edit in lost if f"/{edit.file}" not in conflicting]
+    lost = [edit for edit in find_lost(versions) if f"/{edit.file}" not in conflicting]
 
     losses = []
     warnings = [*notes, *_list_unverified(edited, versions)]
