@@ -108,42 +108,42 @@ class Catalogue:
         if image.schema == UNKNOWN_SCHEMA:
             raise ValueError(f"the schema of {image.name} is not known")
         if configuration:
-            self._store.write(_key(CONFIGURATIONS, image.name, "tar.gz"), configuration)
+            self._store.write(_key(CONFIGURATIONS, image.name), configuration)
         if packages:
             lines = "".join(f"{name} {version}\n" for name, version in sorted(packages.items()))
-            self._store.write(_key(PACKAGES, image.name, "txt"), lines.encode())
+            self._store.write(_key(PACKAGES, image.name), lines.encode())
         self._entry(Image, _key(IMAGES, image.name)).save(image)
 
     def configuration(self, image: Image) -> bytes | None:
         """Archive of an image's configuration files; ``None`` if it was baked without one."""
-        return self._store.read(_key(CONFIGURATIONS, image.name, "tar.gz"))
+        return self._store.read(_key(CONFIGURATIONS, image.name))
 
     def packages(self, image: Image) -> Mapping[str, str]:
         """An image's package versions; empty if an earlier onebaton baked it."""
-        lines = (self._store.read(_key(PACKAGES, image.name, "txt")) or b"").decode().splitlines()
+        lines = (self._store.read(_key(PACKAGES, image.name)) or b"").decode().splitlines()
         return dict(line.split(" ", 1) for line in lines)
 
     def inputs(self, image: Image) -> Sequence[str]:
         """See :mod:`onebaton.image.inputs`; empty if an earlier onebaton baked it."""
-        return (self._store.read(_key(INPUTS, image.name, "txt")) or b"").decode().splitlines()
+        return (self._store.read(_key(INPUTS, image.name)) or b"").decode().splitlines()
 
     def add_inputs(self, image: Image, lines: Sequence[str]) -> None:
-        self._store.write(_key(INPUTS, image.name, "txt"), "\n".join(lines).encode())
+        self._store.write(_key(INPUTS, image.name), "\n".join(lines).encode())
 
     def propose(self, image: Image) -> None:
         """Until a rollout to it begins, only a lock file or a channel can choose this image.
 
         So the image of a rebake's pull request does not outlive that request.
         """
-        self._store.write(_key(PROPOSED, image.name, "txt"), b"")
+        self._store.write(_key(PROPOSED, image.name), b"")
 
     def is_proposed(self, image: Image) -> bool:
-        return self._store.read(_key(PROPOSED, image.name, "txt")) is not None
+        return self._store.read(_key(PROPOSED, image.name)) is not None
 
     def note_rollout(self, image: Image, running: Collection[str]) -> None:
         """A rollout to an image begins, while nodes run the images of these digests."""
         if self.is_proposed(image):
-            self._store.delete(_key(PROPOSED, image.name, "txt"))
+            self._store.delete(_key(PROPOSED, image.name))
         if replaced := sorted({*running} - {image.digest}):
             self._store.write(PREVIOUS, "\n".join(replaced).encode())
 
@@ -261,7 +261,7 @@ class Catalogue:
 
 
 def keys_of(name: str) -> list[str]:
-    return [_key(kind, name, ending) for kind, ending in OF_AN_IMAGE.items()]
+    return [_key(kind, name) for kind in OF_AN_IMAGE]
 
 
 def _aliases(image: Image) -> tuple[str, ...]:
@@ -290,8 +290,8 @@ def _remedy(key: str) -> str:
     return f"Restore the entry from a backup, or remove it and {command} the image again."
 
 
-def _key(kind: str, name: str, ending: str = "json") -> str:
-    return f"{kind}{quote(name, safe='')}.{ending}"
+def _key(kind: str, name: str) -> str:
+    return f"{kind}{quote(name, safe='')}.{OF_AN_IMAGE.get(kind, 'json')}"
 
 
 @dataclass(frozen=True, slots=True)

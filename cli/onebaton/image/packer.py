@@ -171,12 +171,12 @@ class Packer:
 
 @dataclass(frozen=True, slots=True)
 class Template:
-    """:param working_directory: where relative paths resolve; by default, in ``directory``."""
+    """:param working_directory: where relative paths resolve."""
 
     packer: Packer
     directory: Path
     variables: Mapping[str, str]
-    working_directory: Path | None = None
+    working_directory: Path
 
     def validate(self) -> None:
         """Fetch plugins and validate the template; raises StepFailedError."""
@@ -242,19 +242,15 @@ class Template:
             [self.packer.program, *args, self._source],
             timeout_s=timeout_s,
             env=self._env(),
-            cwd=self._cwd,
+            cwd=self.working_directory,
             check=False,
             what=f"packer {args[0]}",
             on_line=on_line,
         )
 
     @property
-    def _cwd(self) -> Path:
-        return self.working_directory or self.directory
-
-    @property
     def _source(self) -> str:
-        return os.path.relpath(self.directory, self._cwd)
+        return os.path.relpath(self.directory, self.working_directory)
 
     def _env(self) -> dict[str, str]:
         return self.packer.env | {f"PKR_VAR_{key}": value for key, value in self.variables.items()}
@@ -264,7 +260,7 @@ class Template:
         exports = [f"export {key}={shlex.quote(value)}\n" for key, value in self._env().items()]
         script = self.directory / RERUN_SCRIPT
         script.write_text(
-            f"cd {shlex.quote(str(self._cwd))} || exit 1\n{''.join(exports)}"
+            f"cd {shlex.quote(str(self.working_directory))} || exit 1\n{''.join(exports)}"
             f'exec {shlex.quote(self.packer.program)} "$@" {self._source}\n',
             "utf-8",
         )

@@ -117,7 +117,7 @@ def with_login(repository: RepositoryConfig, login: Secret | None) -> Repository
     user, password = split_login(login, "image.repository.login")
     parts = urlsplit(public_url(repository))
     netloc = f"{quote(user, safe='')}:{quote(password, safe='')}@{parts.netloc}"
-    return repository.model_copy(update={"url": urlunsplit(parts._replace(netloc=netloc))})
+    return repository.at(urlunsplit(parts._replace(netloc=netloc)))
 
 
 def local_directory(repository: RepositoryConfig) -> Path:

@@ -2,7 +2,6 @@
 
 import re
 from base64 import b64decode
-from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
@@ -11,6 +10,7 @@ from onebaton.image.packer import SHOWN_LINES
 from onebaton.model.image import Schema
 from onebaton.ports import TrialNode
 from onebaton.shell import script
+from onebaton.util.lists import grouped
 
 INSPECT_TIMEOUT_S = 60.0
 #: For the three attempts of ``first_start.sh``; `oned` usually needs about 5 s.
@@ -94,12 +94,9 @@ def run_trial(node: TrialNode, packages: Packages) -> TrialResult:
 
 
 def read_facts(output: str) -> dict[str, list[str]]:
-    facts: dict[str, list[str]] = defaultdict(list)
-    for line in output.splitlines():
-        if line.startswith(_FACT):
-            key, _, value = line.removeprefix(_FACT).partition(" ")
-            facts[key].append(value.strip())
-    return dict(facts)
+    lines = (line for line in output.splitlines() if line.startswith(_FACT))
+    facts = (line.removeprefix(_FACT).partition(" ") for line in lines)
+    return grouped((key, value.strip()) for key, _, value in facts)
 
 
 def required_schema(output: str) -> Schema | None:

@@ -107,7 +107,7 @@ def test_the_log_has_standard_error(tmp_path: Path, monkeypatch: pytest.MonkeyPa
     program.chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
     with pytest.raises(StepFailedError):
-        Template(Packer({}), tmp_path, {}).build(ListReporter(), timeout_s=60)
+        Template(Packer({}), tmp_path, {}, tmp_path).build(ListReporter(), timeout_s=60)
     assert (tmp_path / LOG).read_text() == "panic: out of memory\n"
 
 
@@ -116,7 +116,7 @@ def failing_packer(folder: Path, monkeypatch: pytest.MonkeyPatch, script: str) -
     program.write_text(f'#!/bin/sh\n[ "$1" != version ] || exec echo Packer v1.10.0\n{script}\n')
     program.chmod(0o755)
     monkeypatch.setenv("PATH", f"{folder}:/usr/bin:/bin")
-    return Template(Packer({}), folder, {})
+    return Template(Packer({}), folder, {}, folder)
 
 
 def test_a_failed_download_keeps_its_reason_and_does_not_blame_the_template(tmp_path, monkeypatch):
