@@ -205,8 +205,10 @@ class Rollout:
         self._cut = CutReport(
             context.clock, decision.world, is_probed=context.config.rollout.probe.enabled
         )
-        self._earlier = context.notes.rollout.load()
-        self._record = goal_of(decision.desired, context.clock.now(), decision.world, self._earlier)
+        noted = context.notes.rollout.load()
+        #: The record of this rollout, if the run resumes it.
+        self._earlier = noted if noted is not None and noted.build == self._build else None
+        self._record = goal_of(decision.desired, context.clock.now(), decision.world, noted)
         self._record = replace(self._record, lacking=self._list_lacking(), steps=self._numbers.ids)
         self._record = add_changes(context, decision, self._record, self._earlier)
         self._notes: list[str] = [*decision.effects, *decision.differences.follow_ups]
@@ -226,7 +228,7 @@ class Rollout:
 
     def _include_earlier_runs(self) -> None:
         """The report of a resumed run has the downtime of the whole rollout."""
-        if self._earlier is None or self._earlier.build != self._build:
+        if self._earlier is None:
             return
         views = kept.load_rollouts(self._context.store, self._earlier.began_at)
         self._change.earlier = [view for view in views if view.run != self._change.run]
@@ -236,15 +238,14 @@ class Rollout:
     def _list_lacking(self) -> tuple[str, ...] | None:
         """List what the first plan of this rollout has shown as missing on the new nodes."""
         earlier, examined = self._earlier, self._decision.examined
-        is_resumed = earlier is not None and earlier.build == self._build
-        if earlier is not None and is_resumed and earlier.lacking is not None:
+        if earlier is not None and earlier.lacking is not None:
             return earlier.lacking
         return tuple(found.item for found in examined.checkup.undecided) if examined else None
 
     def has_work(self) -> bool:
         """Whether steps are left, or an earlier run stopped after its last step."""
         context, decision, cloud = self._context, self._decision, self._change.cloud
-        is_resumed = self._earlier is not None and self._earlier.build == self._build
+        is_resumed = self._earlier is not None
         progress = context.notes.stages.load()
         if not is_resumed:
             progress = None

@@ -14,7 +14,7 @@ def add_changes(
     context: Context, decision: Decision, record: RolloutRecord, earlier: RolloutRecord | None
 ) -> RolloutRecord:
     """A resumed run may no longer find the old nodes, so it takes the first run's findings."""
-    if earlier is not None and earlier.build == record.build and earlier.before:
+    if earlier is not None and earlier.before:
         return replace(record, before=earlier.before, changes=earlier.changes)
     changes = (*decision.differences.changes, *_list_packages(context, decision))
     return replace(record, before={**outline_zone(decision.world)}, changes=changes)

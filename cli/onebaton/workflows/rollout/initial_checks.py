@@ -5,7 +5,6 @@ from dataclasses import dataclass, replace
 
 from onebaton.config.inventory import is_accepted
 from onebaton.errors import RefusedError
-from onebaton.model.facts import Undecided
 from onebaton.model.losses import offer_losses
 from onebaton.model.node import Node
 from onebaton.model.world import World
@@ -43,48 +42,39 @@ class InitialChecks:
         return is_recent and not (kinds - {*despite} or hooks.before or hooks.after)
 
     def require_nothing_added(self, world: World, *, is_current: bool) -> None:
-        examined = self.decision.examined
-        taken = examined.checkup.undecided if is_current and examined else None
-        if self.change.cloud is not None and self.lacking is not None:
-            _refuse_additions(self.change, self.decision.desired, world, self.lacking, taken)
+        """Refuse if the old servers have gained a file or package that the new nodes lack.
 
+        Items whose loss the operator has accepted are ignored.
 
-def _refuse_additions(
-    change: Change,
-    desired: DesiredState,
-    world: World,
-    known: Collection[str],
-    taken: Sequence[Undecided] | None,
-) -> None:
-    """Refuse if the old servers have gained a file or package that the new nodes lack.
-
-    Items whose loss the operator has accepted are ignored.
-
-    :param known: the items that the new nodes already lacked when the rollout began.
-    :param taken: an inventory that is still current; with ``None``, a new one is taken.
-    """
-    context = change.context
-    members = tuple(member for member in world.members if not _is_new(member.node, desired))
-    if taken is None:
-        context.reporter.progress("taking the inventory of the old servers again")
-        taken = find_undecided(context, desired, replace(world, members=members))
-    old = {member.host.name for member in members}
-    added = [
-        found
-        for found in taken
-        if found.item not in known and not old.isdisjoint(found.servers)
-        if not is_accepted(found.item, context.accepted.items)
-    ]
-    if added:
-        raise RefusedError(
-            "the old servers have changed during the rollout, and the new nodes lack that",
-            details=[f"{one}: {one.problem}" if one.problem else str(one) for one in added],
-            resolution="The old generation still serves. Put a file into inventory.carried, then: "
-            f"{change.resume_command}. For a package or a baked file, run `onebaton abort`, update "
-            "inventory.baked, and bake again. To do without them: "
-            + offer_losses([found.item for found in added]),
-            losses=[found.item for found in added],
-        )
+        :param is_current: the first inventory still counts; otherwise a new one is taken.
+        """
+        context, known = self.change.context, self.lacking
+        if self.change.cloud is None or known is None:
+            return
+        desired, examined = self.decision.desired, self.decision.examined
+        members = tuple(member for member in world.members if not _is_new(member.node, desired))
+        if is_current and examined:
+            taken = examined.checkup.undecided
+        else:
+            context.reporter.progress("taking the inventory of the old servers again")
+            taken = find_undecided(context, desired, replace(world, members=members))
+        old = {member.host.name for member in members}
+        added = [
+            found
+            for found in taken
+            if found.item not in known and not old.isdisjoint(found.servers)
+            if not is_accepted(found.item, context.accepted.items)
+        ]
+        if added:
+            raise RefusedError(
+                "the old servers have changed during the rollout, and the new nodes lack that",
+                details=[f"{one}: {one.problem}" if one.problem else str(one) for one in added],
+                resolution="The old generation still serves. Put a file into inventory.carried, "
+                f"then: {self.change.resume_command}. For a package or a baked file, run "
+                "`onebaton abort`, update inventory.baked, and bake again. To do without them: "
+                + offer_losses([found.item for found in added]),
+                losses=[found.item for found in added],
+            )
 
 
 def _is_new(node: Node | None, desired: DesiredState) -> bool:
