@@ -16,9 +16,9 @@ from onebaton.model.finding import Finding
 from onebaton.model.image import Image
 from onebaton.model.node import Node
 from onebaton.model.zone import GRPC_PORT
-from onebaton.node.files import read_files
 from onebaton.rollout.situation import Situation
 from onebaton.workflows.planning.foreseen import refuse_required
+from onebaton.workflows.target.overlay import read_image_files
 
 _BAKED, _PACKAGES = "inventory.baked: ", "image.packages: "
 _FILE = re.compile(rf"{_BAKED}(/.*) \(\d+, (\w+)\)")
@@ -152,8 +152,7 @@ def _find_orphaned_hooks(
         return ()
     hooks = context.cloud.list_hooks(situation.leader.host)
     used = {name: path for name, path in hooks.items() if path in paths}
-    archive = context.catalogue.configuration(situation.desired.image) if used else None
-    shipped = read_files(archive) if archive else {}
+    shipped = read_image_files(context, situation.desired.image) if used else {}
     return [
         Finding(
             "hook-without-script",

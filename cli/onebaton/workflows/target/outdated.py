@@ -17,11 +17,8 @@ from onebaton.rollout.plan import Plan
 from onebaton.util.lists import list_changes, name_some
 from onebaton.workflows.target.overlay import (
     check_against_image,
-    find_conflicts,
+    check_against_servers,
     has_overlay,
-    list_misspelt,
-    read_image_files,
-    read_servers,
 )
 from onebaton.workflows.target.own_secrets import make_scanner
 from onebaton.workflows.target.revision import Revisions
@@ -61,7 +58,7 @@ def compare_repository(context: Context, target: Target, world: World, plan: Pla
         is_superseded = revisions.is_superseded or _names_another(target)
         return Differences(follow_ups=(_LATER,) if is_superseded else ())
     check_against_image(context, image)
-    warnings, refusals, follow_ups = [], [], []
+    warnings, refusals, follow_ups = list[str](), [], []
     if target.lock.applies:
         follow_ups += _compare_lock(context, target, revisions)
     elif (unbaked := find_unbaked(context, target)) is not None:
@@ -73,9 +70,8 @@ def compare_repository(context: Context, target: Target, world: World, plan: Pla
             refusals.append(unbaked)
     refusals += _check_monitoring(context, image)
     if plan.steps and has_overlay(context):
-        fresh, servers = read_image_files(context, image), read_servers(context, world)
-        refusals += dict.fromkeys(find_conflicts(context, fresh, servers))
-        warnings = list_misspelt(context, fresh, servers)
+        conflicts, warnings = check_against_servers(context, world, image)
+        refusals += dict.fromkeys(conflicts)
     refuse_if_any(context.config.zone.name, refusals, retry_command="onebaton plan")
     changes, catalogue = revisions.describe(nodes, make_scanner(context, world)), context.catalogue
     for digest in sorted({node.spec.image_digest for node in nodes} - {image.digest}):

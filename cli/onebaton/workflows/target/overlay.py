@@ -1,6 +1,6 @@
 """Compares ``configuration.directory`` with the servers' files, and fetches their edits into it."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 
 from onebaton.concurrency.parallel import on_each
@@ -59,20 +59,19 @@ def check_against_image(context: Context, image: Image) -> None:
         directory.check_overlay(settings, overlay, read_image_files(context, image))
 
 
-def list_misspelt(context: Context, fresh: Files, servers: Sequence[ServerFiles]) -> list[str]:
-    overlay = context.definitions.wanted.overlay
-    edited = servers[0].edited if servers else None
-    return [*directory.list_unknown_settings(overlay, fresh, edited)]
-
-
-def find_conflicts(
-    context: Context, fresh: Files, servers: Sequence[ServerFiles]
-) -> Iterator[Finding]:
+def check_against_servers(
+    context: Context, world: World, image: Image
+) -> tuple[list[Finding], list[str]]:
+    """Return the conflicts with the servers' edits, and warnings of misspelt names."""
+    fresh, servers = read_image_files(context, image), read_servers(context, world)
     overlay = context.definitions.wanted.overlay
     accepted, is_clone = context.accepted.items, context.config.clone is not None
+    conflicts: list[Finding] = []
     for server in servers if fresh else ():
         merge = Merge(overlay, server.name, server.edited, fresh, accepted, is_clone)
-        yield from merge.find_conflicts()
+        conflicts += merge.find_conflicts()
+    edited = servers[0].edited if servers else None
+    return conflicts, [*directory.list_unknown_settings(overlay, fresh, edited)]
 
 
 def add_edits(
