@@ -315,7 +315,7 @@ def make_builder(context: Context, copy: Context, world: World | None) -> CloneB
     config, settings = context.config, context.config.clones
     ctx, desired = make_step_context(copy), Target(copy).desired
     addresses = {vip.address for vip in config.zone.vips}
-    addresses |= {str(address) for _, group in config.network.generations for address in group}
+    addresses |= {*config.network.places}
     addresses |= {server.address for server in (world.zone.servers if world else ())}
     return CloneBuilder(
         ctx=ctx,

@@ -78,6 +78,6 @@ def _forget_cut_over(context: Context, destroyed: set[str]) -> None:
     if record is None:
         return
     # An interrupted run may have destroyed some before.
-    ours = destroyed | {str(a) for _, group in context.config.network.generations for a in group}
+    ours = destroyed | {*context.config.network.places}
     if record.state is CutoverState.FINAL or all(s.address in ours for s in record.zone.servers):
         context.notes.cutover.forget()

@@ -19,7 +19,7 @@ def read_report(
         )
     if run is None:
         return kept.list_reports(context.store)
-    if form is None and out is not None and (form := out.suffix[1:]) not in ("html", "md", "json"):
+    if form is None and out is not None and (form := out.suffix[1:]) not in kept.FORMATS:
         raise UsageError(
             f"--out {out}: its ending names no format", resolution="Add --format html, md or json."
         )

@@ -35,15 +35,12 @@ class Announcer:
 
     def __init__(self, context: Context, command: str, recorder: Callable[[], RunRecorder]) -> None:
         self._context, self._recorder = context, recorder
+        self._zone = context.config.zone.name
         word, _, node = command.partition(" ")
         self.subject = f"{_NAMES.get(word, word.capitalize()).format(node)} of zone {self._zone}"
         self.result: Sequence[str] = ()
         self._has_started = False
         self._closing = contextlib.ExitStack()
-
-    @property
-    def _zone(self) -> str:
-        return self._context.config.zone.name
 
     @cached_property
     def _webhook(self) -> Notify:
