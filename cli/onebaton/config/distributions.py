@@ -18,7 +18,21 @@ _SYSTEM_IN_URL = re.compile(r"(?<=/)(Debian/\d\d|Ubuntu/\d\d\.\d\d)/?$", re.IGNO
 
 @dataclass(frozen=True, slots=True)
 class Distribution:
-    """The keys of a distribution's file; docs/architecture.md describes them."""
+    """The keys of a file in ``packer/distributions``: what differs from Debian 12.
+
+    :param name: for messages.
+    :param suite: for mmdebstrap.
+    :param aliases: other words that identify it in the name of a container image or an AMI.
+    :param repository: the end of the vendor's repository URL.
+    :param tested: if false, it is never chosen for the operator, and ``bake`` warns.
+    :param source_ami: the defaults of ``platform.source_ami``.
+    :param interpreters: its versions of Python, Ruby and Perl, for the inventory.
+    :param mirrors: apt's sources, with their ``keyring``, if they are not Debian's.
+    :param packages: additional ones, by scope: ``all``, ``vm`` (kvm and module) or ``aws``.
+    :param renamed: its names for packages of ``packages.list``.
+    :param files: additional ones, by scope and path. ``files/…`` is copied into the image, and
+        ``provision/…`` runs in the order of names.
+    """
 
     name: str
     suite: str

@@ -94,7 +94,8 @@ def _is_in_effect(edit: Edit, file: Versions) -> bool:
 
 def _is_in_successor(edit: Edit, files: Mapping[str, Versions]) -> bool:
     """Whether an edit of the scheduler's file is in the file that has its settings now."""
-    return edit.file == SCHEDULER and files[RANK].final.get(edit.setting) == edit.after
+    successor = files.get(RANK) if edit.file == SCHEDULER else None
+    return successor is not None and successor.final.get(edit.setting) == edit.after
 
 
 def _last_name(edit: Edit) -> tuple[str, ...]:

@@ -93,7 +93,7 @@ class Definitions(NodeSources):
     def announce(self, specs: Iterable[NodeSpec], nodes: Sequence[Node]) -> None:
         """Record the definitions of nodes before they are created.
 
-        Before these are created. A node gets the overlay that others of its revision have.
+        A node gets the overlay that others of its revision have.
         """
         records = self._match(nodes)
         instances = {node.spec.name: node.instance for node in nodes}

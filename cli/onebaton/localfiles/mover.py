@@ -158,7 +158,8 @@ class Mover:
                 raise RefusedError(
                     f"{host.name} may have the only copy of {describe_paths(usage, paths)}",
                     details=[f"the files were not moved: {error.message}", *error.details],
-                    resolution=f"{error.resolution} To go on without them: {offer_losses(losses)}",
+                    resolution=f"{error.resolution or 'Fix the cause, and try again.'} "
+                    f"To go on without them: {offer_losses(losses)}",
                     losses=losses,
                 ) from error
             self.require_lock()

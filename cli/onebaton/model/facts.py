@@ -50,7 +50,7 @@ def differing_tables(ours: Mapping[str, int], theirs: Mapping[str, int]) -> list
 
 
 class PremigrationStage(Enum):
-    """The state of a database copy that is premigrated of a cut-over."""
+    """The state of a database copy that is migrated before a cut-over."""
 
     #: The replica is set aside; its migrated one is not complete.
     REPLICATED = "warm"
