@@ -38,7 +38,7 @@ def _settings() -> Iterator[str]:
 def _section(
     section: Mapping[str, Any], kinds: Mapping[str, Any], prefix: str, shown: dict[str, str]
 ) -> Iterator[str]:
-    """The table of a section, then the sections in it. ``shown`` has the key of each earlier one."""
+    """The table of a section, then the sections in it. ``shown`` has the earlier ones' keys."""
     inner: list[tuple[str, Mapping[str, Any]]] = []
     rows: list[str] = []
     for name, setting in section["properties"].items():

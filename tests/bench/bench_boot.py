@@ -13,7 +13,7 @@ from tests.e2e.conftest import OLD
 from tests.fakes.reporter import ListReporter
 from tests.kvm.lab import kvm_lab
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.options import Options
 from onebaton.workflows.target.target import Target
 

@@ -23,7 +23,8 @@ from tests.fakes.simulated.context import context_class, make_folder
 from tests.fakes.simulated.hosts import SimulatedHosts
 from tests.fakes.simulated.tool import running_zone
 
-from onebaton.context import Context, SystemClock
+from onebaton.context.context import Context
+from onebaton.context.local import SystemClock
 from onebaton.hypervisors.pool import OneHostPool
 from onebaton.options import HostRequest, Options
 from onebaton.usecases import hypervisors

@@ -22,7 +22,7 @@ from tests.fakes.reporter import ListReporter
 from tests.real.packages import LATEST
 from tests.real.unattended.site import NET
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.options import Options
 from onebaton.workflows.observation import observe_once
 from onebaton.workflows.recovery.equalize import STEP_ID

@@ -20,7 +20,7 @@ from tests.integration.ec2_cloud import OURS, REGION, SECRET, Cloud, cloud, keys
 
 from onebaton.config import schema
 from onebaton.config.aws import AwsConfig
-from onebaton.context import SystemClock
+from onebaton.context.local import SystemClock
 from onebaton.model.image import Image, Schema
 from onebaton.model.node import NodeSpec
 from onebaton.platform.aws.adapter import AwsPlatform

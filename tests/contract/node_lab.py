@@ -23,7 +23,7 @@ from tests.integration.frontend_lab import endpoint, front_ends
 
 from onebaton.config.schema import DatabaseConfig
 from onebaton.configuration.changes import IMAGE_ARCHIVE
-from onebaton.context import SystemClock
+from onebaton.context.local import SystemClock
 from onebaton.errors import UnavailableError
 from onebaton.model.facts import ConfigChange
 from onebaton.model.image import Schema

@@ -21,7 +21,7 @@ from tests.fakes.cluster_config import cluster_config
 from tests.fakes.reporter import ListReporter
 
 from onebaton.config.schema import SshConfig
-from onebaton.context import SystemClock
+from onebaton.context.local import SystemClock
 from onebaton.frontends import SshFrontEnds
 from onebaton.model.node import SshTarget
 from onebaton.model.secret import Secret

@@ -19,7 +19,7 @@ from onebaton.cloud.surface import Surface
 from onebaton.config.inventory import InventoryConfig
 from onebaton.configuration.carried import read_paths
 from onebaton.configuration.firewall import apply_firewall
-from onebaton.context import SystemClock
+from onebaton.context.local import SystemClock
 from onebaton.errors import ConfigError
 from onebaton.jobs.adapter import SshJobs
 from onebaton.jobs.rules import describe_jobs

@@ -17,7 +17,7 @@ from onebaton.cloud.compare import Seen, SshCloud
 from onebaton.cloud.monitors import list_monitors, run_monitors
 from onebaton.cloud.probe import Probe, Targets
 from onebaton.config.inventory import InventoryConfig
-from onebaton.context import SystemClock
+from onebaton.context.local import SystemClock
 from onebaton.image import baked
 from onebaton.node.inspection.facts import Examiner
 from onebaton.templates import part

@@ -9,7 +9,7 @@ from tests.e2e.running import wait_until
 from tests.fakes.reporter import ListReporter
 from tests.kvm.lab import kvm_lab
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.options import Options
 from onebaton.workflows.target.target import Target
 

@@ -14,7 +14,7 @@ from tests.contract.aws_lab import KEY, NETWORK, SUBNETS, AwsLab, aws_lab
 from tests.integration.ec2_cloud import REGION
 
 from onebaton.clone.clone import Clone
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import RefusedError
 from onebaton.model.node import NodeSpec
 from onebaton.options import Options

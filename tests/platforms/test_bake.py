@@ -17,7 +17,7 @@ from tests.fakes.reporter import ListReporter
 
 from onebaton.config import schema
 from onebaton.config.podman import PodmanConfig
-from onebaton.context import SystemClock
+from onebaton.context.local import SystemClock
 from onebaton.errors import ConfigError, StepFailedError, UnavailableError
 from onebaton.image.bake import PackerBuilder, bake_image
 from onebaton.image.catalogue import Catalogue, changed_packages

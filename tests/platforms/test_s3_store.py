@@ -221,7 +221,7 @@ import sys, time
 from onebaton.state.s3 import S3Store
 from onebaton.config.schema import S3Config
 from onebaton.state import lock
-from onebaton.context import SystemClock
+from onebaton.context.local import SystemClock
 store = S3Store(sys.argv[1], S3Config(endpoint_url=sys.argv[2], region="us-east-1"))
 with lock.held(store, SystemClock(), None, "onebaton rollout"):
     print("held", flush=True)

@@ -10,7 +10,7 @@ from tests.fakes.simulated.tool import running_zone
 
 from onebaton.clone.clone import CONFIG_FILE, Clone, noted
 from onebaton.config.load import load
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import RefusedError
 from onebaton.model.node import ClonePhase
 from onebaton.options import Options

@@ -13,7 +13,7 @@ from tests.fakes.simulated.commands import commands
 from tests.fakes.simulated.divergence import OBJECTS, edit, lose_write, mark, skip, stop, write
 from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.divergence.model import COUNTS
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError, UnavailableError
 from onebaton.rollout.observed import choose_source

@@ -22,7 +22,7 @@ def zone(tmp_path, monkeypatch, capsys) -> Commands:
             monkeypatch.delenv(name)
     monkeypatch.setenv("GIT_CEILING_DIRECTORIES", str(tmp_path.parent))
     made = commands(tmp_path, running_zone(desired(3)), monkeypatch, capsys)
-    monkeypatch.delattr("onebaton.context.Context.initiator")  # the simulation's
+    monkeypatch.delattr("onebaton.context.context.Context.initiator")  # the simulation's
     return made
 
 

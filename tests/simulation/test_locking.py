@@ -36,7 +36,7 @@ class Site:
         self.copies = SimulatedStateCopies(cluster)
         self.first = commands(folder / "first", cluster, patch, capture)
         self.second = commands(folder / "second", cluster, patch, capture)
-        patch.setattr("onebaton.context.Context", self._open_context)
+        patch.setattr("onebaton.context.context.Context", self._open_context)
 
     def _open_context(self, options, *rest):
         ports = {"lock_files": self.files, "state_copies": self.copies, "store": self.first.store}

@@ -15,7 +15,7 @@ from tests.fakes.simulated.tool import Tool, running_zone
 from tests.simulation.disk_users import digest_of, name_version
 from tests.simulation.playing_sequences import FAULTS, Sequence, play_sequence
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import DeadlineError, LockedError, RefusedError, UnavailableError
 from onebaton.localfiles.mover import Mover
 from onebaton.localfiles.removal import RemovalGuard

@@ -20,7 +20,7 @@ from tests.fakes.simulated.cutover import (
 from tests.fakes.simulated.reversal import UNSUPPORTED
 from tests.fakes.simulated.tool import Tool
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import RefusedError, StepFailedError, UnavailableError
 from onebaton.model.cutover import CutoverState
 from onebaton.model.finding import BlockedError

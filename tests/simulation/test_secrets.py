@@ -11,7 +11,7 @@ from tests.fakes.simulated.upkeep import SERVER_PASSWORD, NoSecretFiles
 from onebaton.adoption.update import Update
 from onebaton.configuration.changes import Edited
 from onebaton.configuration.overlay.fetch import ServerFiles
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import UnavailableError
 from onebaton.node.files import File
 

@@ -11,7 +11,7 @@ from tests.fakes.simulated.cutover import NEXT
 from tests.fakes.simulated.tool import running_zone
 from tests.simulation.test_plans import carry_out, rehearse
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import StepFailedError
 
 

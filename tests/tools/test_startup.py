@@ -42,7 +42,9 @@ def test_the_help_does_not_even_need_typer():
 
 def test_a_cluster_is_opened_without_what_only_some_commands_need():
     needed = {"pydantic", "python_terraform", "ruamel"}
-    assert loaded("import onebaton.context").intersection((*SLOW, "debian")) - needed == set()
+    assert (
+        loaded("import onebaton.context.context").intersection((*SLOW, "debian")) - needed == set()
+    )
 
 
 def test_a_plain_log_does_not_need_rich():

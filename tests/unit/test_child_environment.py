@@ -6,7 +6,7 @@ import pytest
 from tests.fakes.reporter import ListReporter
 
 from onebaton import process
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.environment import PASS_ENV, TERRAFORM_WITH_ANY_PROVIDER
 from onebaton.options import Options
 

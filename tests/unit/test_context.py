@@ -12,7 +12,7 @@ from tests.fakes.planned.zone import zone
 from tests.fakes.platform import FakePlatform
 from tests.fakes.reporter import ListReporter
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import RefusedError
 from onebaton.model.cutover import CutoverPhase, CutoverRecord
 from onebaton.model.image import Image, Schema

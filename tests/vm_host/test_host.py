@@ -11,7 +11,7 @@ from tests.integration.test_kept_drivers import GATE, IN_PROLOG
 from tests.vm_host.machine import BOOT_S, DATASTORE, EXPORT, READ_ONLY, VmLab, vm_lab
 
 from onebaton import shell
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.model.node import NodeSpec
 from onebaton.node.access.reachability import FILTERED, OPEN, knock
 from onebaton.operations.handover.model import Examination

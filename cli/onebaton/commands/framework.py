@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from onebaton.report.tables import Shown
 
 F = TypeVar("F", bound=Callable[..., "Answer"])
-#: Its ``obj`` is the :class:`~onebaton.context.Context` of the command.
+#: Its ``obj`` is the :class:`~onebaton.context.context.Context` of the command.
 Call = typer.Context
 HELP = ["-h", "--help"]
 #: What typer raises for a wrong command line; its module differs between releases.
@@ -199,7 +199,7 @@ def command(app: typer.Typer, words: str, **parsing: bool) -> Callable[[F], F]:
 
 
 def _run(given: _Invocation, call: Call, invoke: Callable[[Call], Answer], words: str) -> None:
-    from onebaton.context import Context
+    from onebaton.context.context import Context
     from onebaton.workflows.change.state_copy import recover_state
     from onebaton.workflows.target.series import resolve_series
 
@@ -281,7 +281,7 @@ def pending_if(condition: object) -> Status:
 
 
 def ask(question: str, word: str) -> None:
-    """Prompt; see :data:`onebaton.context.Confirm`."""
+    """Prompt; see :data:`onebaton.context.local.Confirm`."""
     if not sys.stdin.isatty():
         raise UsageError(
             f"this would {question}, and there is no terminal to ask on",

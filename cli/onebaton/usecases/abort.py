@@ -3,7 +3,7 @@
 from dataclasses import replace
 from functools import partial
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.cutover.finalize import kept_generation
 from onebaton.cutover.single import remove_change_log
 from onebaton.errors import RefusedError

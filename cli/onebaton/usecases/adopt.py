@@ -16,7 +16,7 @@ from onebaton.config.release_urls import is_series
 from onebaton.config.ssh_key import read_public_key
 from onebaton.config.types import Version, find_problem
 from onebaton.configuration.overlay.fetch import advise_review
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import ConfigError, UsageError
 from onebaton.health.hypervisor_checks import find_unsupported
 from onebaton.options import DEFAULT_CONFIG

@@ -17,7 +17,7 @@ from onebaton.configuration.changes import Edited
 from onebaton.configuration.edits import read_edits
 from onebaton.configuration.inherit import NodeSources
 from onebaton.configuration.overlay.model import Overlay
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import OnebatonError, RefusedError
 from onebaton.health.check import CloudInputs
 from onebaton.health.doctor import judge_cloud

@@ -1,6 +1,6 @@
 """Collects what the comment of a plan tells its reviewer beyond the plan's file."""
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.health.doctor import CHECKS
 from onebaton.image.catalogue import PackageRow, changed_packages
 from onebaton.model.image import Image, short_name

@@ -10,7 +10,7 @@ from onebaton.backup.catalogue import Catalogue
 from onebaton.backup.disks import DiskStore
 from onebaton.backup.leader_disks import LeaderDisks
 from onebaton.backup.restic import Snapshot
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import (
     RefusedError,
     StepFailedError,

@@ -1,7 +1,7 @@
 """``bake`` and ``rebake``: build an image of a front-end, and name it in the lock file."""
 
 from onebaton.config.base import check_base
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.image.bake import PackerBuilder, bake_image
 from onebaton.image.catalogue import PackageRow, changed_packages
 from onebaton.image.inputs import list_inputs

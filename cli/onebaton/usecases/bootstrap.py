@@ -1,7 +1,7 @@
 """``bootstrap``: creates a new zone."""
 
 from onebaton.backup.restore import restore_note
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import RefusedError
 from onebaton.rollout.bootstrap import plan_bootstrap
 from onebaton.views import ReportView

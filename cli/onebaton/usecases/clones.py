@@ -16,7 +16,7 @@ from onebaton.clone.clone import (
     noted,
     remembered,
 )
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import RefusedError, UsageError
 from onebaton.model.node import ClonePhase, Node
 from onebaton.report.status import ClonesView, CloneView, clone_row

@@ -15,7 +15,7 @@ from onebaton.clone.isolation import CloneNodes
 from onebaton.config.schema import ClonesConfig
 from onebaton.config.types import Name, duration_s, find_problem
 from onebaton.config.yaml_file import written
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError, UsageError
 from onebaton.model.node import ClonePhase, SshTarget
 from onebaton.model.secret import Secret

@@ -17,7 +17,7 @@ from onebaton.config.starter import Choices, choose_repository, write_config, wr
 from onebaton.config.types import secrets_in
 from onebaton.config.workflow_files import System
 from onebaton.configuration.overlay.directory import read_overlay
-from onebaton.context import SystemClock
+from onebaton.context.local import SystemClock
 from onebaton.errors import UsageError
 from onebaton.image.releases import find_newest
 from onebaton.options import Options

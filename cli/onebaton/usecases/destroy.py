@@ -2,7 +2,7 @@
 
 from onebaton.backup.backup import latest
 from onebaton.backup.restore import restore_note
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import OnebatonError, RefusedError
 from onebaton.model.cutover import CutoverState
 from onebaton.workflows.change.change import begin_change

@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import ConfigError, OnebatonError, RefusedError
 from onebaton.health.coverage import list_unchecked
 from onebaton.health.doctor import DoctorView, diagnose

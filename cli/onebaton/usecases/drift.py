@@ -6,7 +6,7 @@ from functools import partial
 
 from onebaton.configuration.overlay.fetch import ServerFiles
 from onebaton.configuration.overlay.secret_scanner import SecretScanner
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import OnebatonError, RefusedError
 from onebaton.health import drift
 from onebaton.hypervisors.record import Records

@@ -5,7 +5,7 @@ from functools import partial
 
 from onebaton.backup.backup import Backup
 from onebaton.clone.clone import CloneBuilder, noted
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import OnebatonError, StepFailedError, UnavailableError
 from onebaton.model.world import World
 from onebaton.node.database.digests import contents_of

@@ -4,7 +4,7 @@ import shlex
 from collections.abc import Sequence
 
 from onebaton import shell
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import UnavailableError
 from onebaton.workflows.observation import find_machines, select_machines
 

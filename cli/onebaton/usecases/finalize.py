@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.cutover.finalize import describe_foreign_machines, plan_finalize
 from onebaton.hypervisors.model import Machine
 from onebaton.model.world import World

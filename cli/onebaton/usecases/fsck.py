@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import OnebatonError, RefusedError
 from onebaton.model.node import SshTarget
 from onebaton.node.migration.repair import by_subject, subject_of

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import onebaton
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import UsageError
 from onebaton.health.hypervisor_checks import find_removed_drivers
 from onebaton.hypervisors.status import HostsView, describe_hosts

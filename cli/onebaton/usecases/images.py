@@ -4,7 +4,7 @@ from dataclasses import asdict
 
 from onebaton.config.schema import ModuleConfig
 from onebaton.config.types import Name, find_problem
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import UsageError
 from onebaton.image.catalogue import ImageRow, ImageView, Pruning, plan_pruning
 from onebaton.model.cutover import CutoverState

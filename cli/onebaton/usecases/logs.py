@@ -4,7 +4,7 @@ import time
 from collections.abc import Iterable, Iterator, Sequence
 
 from onebaton.config.types import duration_s
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import UsageError
 from onebaton.model.node import SshTarget
 from onebaton.node.service.oned_log import LogLine, read_logs

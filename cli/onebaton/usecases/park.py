@@ -1,6 +1,6 @@
 """``park`` and ``unpark``: take a server out of service, and return it. Any image will do."""
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import UsageError
 from onebaton.rollout.repair import find_member
 from onebaton.views import ReportView

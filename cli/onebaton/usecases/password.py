@@ -5,7 +5,7 @@ from functools import partial
 from secrets import token_hex
 
 from onebaton.concurrency.parallel import on_all, on_each
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.cutover.finalize import kept_generation
 from onebaton.errors import RefusedError
 from onebaton.model.finding import Finding, refuse_if_any

@@ -3,7 +3,7 @@
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.cutover.rules import NEEDS_REHEARSAL
 from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.model.finding import BlockedError

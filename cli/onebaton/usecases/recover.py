@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.divergence.findings import check_data, require_sound_leader
 from onebaton.errors import UnavailableError
 from onebaton.localfiles.choices import Choices

@@ -4,7 +4,7 @@ from dataclasses import replace
 from functools import partial
 
 from onebaton.clone.clone import find_clones
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.definition.records import digest_overlay
 from onebaton.errors import OnebatonError, RefusedError, UsageError
 from onebaton.health.check import CloudInputs

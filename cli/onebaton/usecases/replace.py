@@ -5,7 +5,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import RefusedError
 from onebaton.model.federation import warn_of_repeated_deletion
 from onebaton.model.world import Health, World

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import UsageError, writing
 from onebaton.report import kept
 from onebaton.views import ReportView

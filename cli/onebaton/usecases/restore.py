@@ -12,7 +12,7 @@ from onebaton.backup.disks import DiskStore
 from onebaton.backup.restore import RestoreRecord, restore_note
 from onebaton.config.schema import ModuleConfig
 from onebaton.configuration.edits import PASSED_ON_PATTERN
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError, UsageError
 from onebaton.localfiles.surveying import Machines
 from onebaton.model.finding import refuse_if_any

@@ -1,7 +1,7 @@
 """``image.version`` is set back before ``finalize``: the plan is then the rollback."""
 
 import onebaton
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.model.cutover import CutoverState
 from onebaton.planner import PlanView, describe_step
 from onebaton.review.artefact import PlanOptions, RollbackArtefact

@@ -4,7 +4,8 @@ from collections.abc import Collection, Sequence
 from functools import partial
 
 from onebaton.concurrency.parallel import in_background
-from onebaton.context import Confirm, Context
+from onebaton.context.context import Context
+from onebaton.context.local import Confirm
 from onebaton.errors import RefusedError, UsageError
 from onebaton.hypervisors.record import Records
 from onebaton.model.cutover import CutoverRecord, CutoverState, RollbackMethod

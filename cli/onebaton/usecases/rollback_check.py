@@ -5,7 +5,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.divergence.findings import describe_data, require_sound_leader
 from onebaton.errors import OnebatonError, RefusedError
 from onebaton.hypervisors.step import as_transitions

@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.cutover.cut import AbandonedCutError
 from onebaton.errors import RefusedError, UsageError
 from onebaton.planner import PlanView, plan_roll

@@ -6,7 +6,7 @@ from functools import partial
 
 from onebaton.backup.backup import latest
 from onebaton.clone.clone import find_clones, noted
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import OnebatonError
 from onebaton.hypervisors.record import Records
 from onebaton.localfiles.model import NAMED

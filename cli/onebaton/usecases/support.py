@@ -12,7 +12,7 @@ from pathlib import Path
 from onebaton import __version__, process
 from onebaton.clone.clone import PASSWORD_FILE
 from onebaton.config.types import secrets_in
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import OnebatonError, writing
 from onebaton.model.secret import Secret
 from onebaton.node.service.oned_log import read_logs

@@ -1,6 +1,6 @@
 """``switchover``: move the leadership to a follower. Any image will do."""
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import StepFailedError
 from onebaton.operations.recovery import StrandedError
 from onebaton.views import ReportView

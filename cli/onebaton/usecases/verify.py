@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from onebaton.cloud.checks import CloudError
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.divergence.findings import check_data
 from onebaton.errors import RefusedError
 from onebaton.rollout.recorder import RunRecorder

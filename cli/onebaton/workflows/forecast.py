@@ -3,7 +3,7 @@
 import contextlib
 from dataclasses import dataclass
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.cutover.duration import Durations
 from onebaton.errors import OnebatonError
 from onebaton.model.cutover import CutoverRecord

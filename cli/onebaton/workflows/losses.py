@@ -4,7 +4,7 @@ import contextlib
 from collections.abc import Iterator
 
 from onebaton.config.starter import render_value
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import OnebatonError
 
 

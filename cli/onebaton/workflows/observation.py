@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import OnebatonError, RefusedError, UnavailableError, UsageError
 from onebaton.health.hypervisor_checks import describe_incompatible
 from onebaton.model.facts import Unknown

@@ -6,7 +6,7 @@ from dataclasses import replace
 from onebaton.cloud.baseline import baselines
 from onebaton.cloud.checks import NAMED, list_failures, list_remedies
 from onebaton.cloud.guard import Generations
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import OnebatonError
 from onebaton.model.cutover import CutoverRecord
 from onebaton.model.finding import BlockedError, Finding, Verdict

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from dataclasses import replace
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import RefusedError
 from onebaton.model.world import World
 from onebaton.rollout.desired import DesiredState

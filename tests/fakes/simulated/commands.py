@@ -99,7 +99,7 @@ def simulate(
     patch: pytest.MonkeyPatch, cluster: SimulatedCluster, ports: dict[str, object]
 ) -> None:
     """Make commands work on this cluster, with these further ports."""
-    patch.setattr("onebaton.context.Context", context_class(cluster, **ports))
+    patch.setattr("onebaton.context.context.Context", context_class(cluster, **ports))
 
 
 @contextlib.contextmanager

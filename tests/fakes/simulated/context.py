@@ -16,7 +16,7 @@ from tests.fakes.store import MemoryStore
 
 from onebaton.adoption.inventory import Inventory
 from onebaton.configuration.changes import Edited
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.definition.records import Definition
 from onebaton.definition.settings import list_settings
 from onebaton.notes import Notes, open_notes

@@ -26,7 +26,7 @@ from onebaton.config.hypervisors import HostUpgradeConfig
 from onebaton.config.inventory import VerifyConfig
 from onebaton.config.load import load
 from onebaton.config.schema import ClusterConfig
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import OnebatonError
 from onebaton.image.catalogue import Catalogue
 from onebaton.model.image import Image

@@ -20,7 +20,7 @@ from onebaton.adoption.draft import describe
 from onebaton.adoption.foreign import parse
 from onebaton.adoption.image import find_target, read_login
 from onebaton.config.load import load
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import OnebatonError, UnavailableError
 from onebaton.main import main
 from onebaton.model.secret import Secret

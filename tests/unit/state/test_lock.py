@@ -99,7 +99,7 @@ import sys, time
 from pathlib import Path
 from onebaton.state.store import DirectoryStore
 from onebaton.state import lock
-from onebaton.context import SystemClock
+from onebaton.context.local import SystemClock
 with lock.held(DirectoryStore(Path(sys.argv[1])), SystemClock(), None, "onebaton rollout"):
     print("held", flush=True)
     time.sleep(60)

@@ -10,7 +10,7 @@ from tests.fakes.reporter import ListReporter
 from tests.fakes.store import MemoryStore
 
 from onebaton import main
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import RefusedError, Status, UnreadableError
 from onebaton.image.catalogue import Catalogue, ImageRow, plan_pruning
 from onebaton.model.image import Image, Schema

@@ -13,7 +13,7 @@ from tests.fakes.simulated.api import DOCUMENTS, documents_of
 from tests.fakes.simulated.cluster import quiet_zone
 from tests.fakes.simulated.raft import endpoint, refusal
 
-from onebaton.context import SystemClock
+from onebaton.context.local import SystemClock
 from onebaton.cutover.step import CutOver
 from onebaton.errors import UnavailableError
 from onebaton.model.world import Health, Member, World

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import cached_property
 
 from onebaton.config.schema import Event
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import InterruptedRunError, OnebatonError
 from onebaton.rollout.notices import Notice, Notify
 from onebaton.rollout.recorder import RunRecorder

@@ -11,7 +11,7 @@ from onebaton.cloud import prometheus
 from onebaton.cloud.baseline import baselines
 from onebaton.cloud.checks import CloudError
 from onebaton.cloud.guard import CloudGuard
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.cutover.duration import Durations
 from onebaton.errors import OnebatonError, RefusedError, StepFailedError
 from onebaton.jobs.mover import JobMover

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
 from onebaton.concurrency.parallel import on_each
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.cutover.finalize import Finalize
 from onebaton.definition.records import OVERLAYS
 from onebaton.errors import LockedError, OnebatonError

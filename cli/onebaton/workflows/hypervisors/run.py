@@ -4,7 +4,7 @@ import re
 from collections.abc import Sequence
 from functools import partial
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import RefusedError, StepFailedError
 from onebaton.hypervisors.record import Records
 from onebaton.hypervisors.step import WavePlan, as_transitions

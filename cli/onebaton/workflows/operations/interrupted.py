@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, field, replace
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.divergence.findings import require_sound_leader
 from onebaton.model.world import World
 from onebaton.operations.model import Origin

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.model.world import World
 from onebaton.operations.handover.driver_results import DriverResults
 from onebaton.rollout.interim import InterimStep, NextAction

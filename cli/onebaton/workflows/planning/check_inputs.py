@@ -6,7 +6,7 @@ from functools import partial
 from onebaton.adoption.inventory import review, review_image
 from onebaton.concurrency.parallel import in_background, on_each
 from onebaton.configuration.changes import unread
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import OnebatonError
 from onebaton.health.check import CloudInputs, DoctorInputs
 from onebaton.health.checkup import collect_checkup

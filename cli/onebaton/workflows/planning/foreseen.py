@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator
 
 from onebaton.config.inventory import is_accepted
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.model.losses import offer_losses
 from onebaton.model.survey import HostSoftware

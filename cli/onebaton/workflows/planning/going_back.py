@@ -5,7 +5,7 @@ from collections.abc import Collection
 from dataclasses import replace
 from pathlib import PurePosixPath
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.model.finding import Finding, refuse_if_any
 from onebaton.model.image import Image
 from onebaton.model.losses import offer_losses

@@ -10,7 +10,7 @@ from onebaton.concurrency.parallel import in_background
 from onebaton.config.load import load
 from onebaton.config.types import SecretSource
 from onebaton.configuration.overlay.directory import read_overlay
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.cutover.duration import Durations
 from onebaton.definition.records import digest_overlay
 from onebaton.health.check import DoctorInputs

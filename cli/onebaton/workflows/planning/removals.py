@@ -8,7 +8,7 @@ from onebaton.adoption.firewall.translate import is_firewall_tool
 from onebaton.cloud.removed import Departure, Origins, Removal, list_departures
 from onebaton.config.firewall import FIREWALL_ITEM
 from onebaton.config.inventory import is_below
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.definition.records import find_record
 from onebaton.definition.settings import list_items
 from onebaton.image import baked

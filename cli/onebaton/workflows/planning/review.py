@@ -6,7 +6,7 @@ from dataclasses import asdict, replace
 from pathlib import Path
 
 import onebaton
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import RefusedError, UsageError
 from onebaton.model.world import World
 from onebaton.planner import PlanView, plan_roll

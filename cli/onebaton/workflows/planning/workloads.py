@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 
 from onebaton.configuration.overlay.model import Overlay
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.cutover.prepare import COMPLETE_STAGES
 from onebaton.definition.records import digest_overlay
 from onebaton.model.finding import refuse_if_any

@@ -7,7 +7,7 @@ from functools import cached_property
 from onebaton.backup.backup import Backup, read_backups
 from onebaton.backup.catalogue import Catalogue, Stored
 from onebaton.backup.disks import DiskStore
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import OnebatonError
 from onebaton.localfiles.model import Copy, Owner
 from onebaton.localfiles.rules import Survey

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator, Sequence
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.divergence.model import COUNTS
 from onebaton.errors import StepFailedError
 from onebaton.model.world import World

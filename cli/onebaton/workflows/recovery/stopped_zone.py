@@ -9,7 +9,7 @@ from functools import partial
 
 from onebaton.concurrency.parallel import on_each
 from onebaton.concurrency.waiting import Pending
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import OnebatonError
 from onebaton.model.facts import FrontEndFacts
 from onebaton.model.node import SshTarget

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.image.catalogue import changed_packages
 from onebaton.rollout.outline import outline_zone
 from onebaton.rollout.progress import RolloutRecord

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import cached_property
 
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import ConfigError
 from onebaton.image.inputs import list_inputs
 from onebaton.image.lock import ImageLockError, LockedImage, locate_lock, read_lock, write_lock

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from onebaton.config.monitoring import LIBRARY
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import RefusedError
 from onebaton.image.lock import ImageLockError
 from onebaton.model.cutover import CutoverState

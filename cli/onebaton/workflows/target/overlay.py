@@ -16,7 +16,7 @@ from onebaton.configuration.overlay.fetch import (
 from onebaton.configuration.overlay.merge import Merge
 from onebaton.configuration.overlay.model import Overlay
 from onebaton.configuration.overlay.secret_scanner import SecretScanner
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import OnebatonError
 from onebaton.model.finding import Finding
 from onebaton.model.image import Image

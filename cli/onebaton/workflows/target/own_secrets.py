@@ -5,7 +5,7 @@ from functools import partial
 from onebaton.concurrency.parallel import on_all
 from onebaton.config.types import secrets_in
 from onebaton.configuration.overlay.secret_scanner import SecretScanner
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import OnebatonError
 from onebaton.model.secret import Secret
 from onebaton.model.world import World

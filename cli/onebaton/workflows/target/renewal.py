@@ -3,7 +3,7 @@
 from functools import cache
 
 from onebaton.concurrency.parallel import on_all
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.model.world import World
 from onebaton.renewal.certificates import list_serials
 from onebaton.renewal.step import Renew, choose_files, insert_secrets, list_referring

@@ -14,7 +14,7 @@ from onebaton.configuration.overlay.in_effect import (
 )
 from onebaton.configuration.overlay.model import Overlay
 from onebaton.configuration.overlay.secret_scanner import SecretScanner
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.definition.difference import HIDING_ALL, describe_difference, only_declares_more
 from onebaton.definition.records import Definition, find_record
 from onebaton.errors import ConfigError

@@ -7,7 +7,7 @@ from functools import cached_property
 
 from onebaton.backup.restore import restore_note
 from onebaton.config.packages import WEB_PACKAGES
-from onebaton.context import Context
+from onebaton.context.context import Context
 from onebaton.errors import ConfigError, RefusedError, UnavailableError
 from onebaton.image.inputs import list_inputs
 from onebaton.image.lock import ImageLockError
