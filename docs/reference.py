@@ -14,8 +14,8 @@ from mkdocs.config.defaults import MkDocsConfig
 from mkdocs.structure.files import File, Files
 from typer.cli import get_docs_for_click
 
-from onebaton import errors
-from onebaton.health.doctor import CHECKS
+from onebaton.checks.health.doctor import CHECKS
+from onebaton.core import errors
 from onebaton.main import COMMANDS
 
 ROOT = Path(__file__).parents[1]
@@ -61,7 +61,7 @@ def _messages() -> Iterator[str]:
         if isinstance(kind, type) and issubclass(kind, errors.OnebatonError)
     }
     found: dict[errors.Status, dict[str, str]] = {}
-    for path in Path(errors.__file__).parent.rglob("*.py"):
+    for path in Path(errors.__file__).parents[1].rglob("*.py"):
         for call in ast.walk(ast.parse(path.read_text("utf-8"))):
             if not (isinstance(call, ast.Call) and ast.unparse(call.func) in kinds and call.args):
                 continue
@@ -81,7 +81,7 @@ def _messages() -> Iterator[str]:
 def _script_errors() -> Iterator[tuple[errors.Status, str, str]]:
     """Status, message and remedy of each call of the functions in ``node/access/errors.sh``."""
     quoted = r"""[\s\\]+("[^"]+"|'[^']+')"""
-    for path in Path(errors.__file__).parent.rglob("*.sh"):
+    for path in Path(errors.__file__).parents[1].rglob("*.sh"):
         for kind, *texts in re.findall(rf"(refuse|fail) [a-z-]+{quoted * 2}", path.read_text()):
             variable = r"\$?\{.*?\}|\$\(\(.*?\)\)|\$\w+"
             message, remedy = (re.sub(variable, "…", text[1:-1]) for text in texts)

@@ -5,7 +5,7 @@ import sys
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from onebaton.config.load import schema
+from onebaton.core.config.load import schema
 
 #: How a type of the JSON Schema is called on the page.
 TYPES = {

@@ -13,7 +13,7 @@ from tests.integration.aws_calls import RECORDED
 from xdist.remote import Producer
 from xdist.scheduler import LoadScopeScheduling
 
-from onebaton.errors import OnebatonError
+from onebaton.core.errors import OnebatonError
 
 # xdist sets a terminal width, but commands must write plain logs, as in a pipeline.
 os.environ.pop("COLUMNS", None)

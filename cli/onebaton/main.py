@@ -12,9 +12,9 @@ from collections.abc import Sequence
 from typing import NoReturn
 
 from onebaton import __version__
-from onebaton.errors import OnebatonError, Status, UsageError, explaining_disk_errors
-from onebaton.util.output import independent_of_readers
-from onebaton.util.signals import handling_signals
+from onebaton.core.errors import OnebatonError, Status, UsageError, explaining_disk_errors
+from onebaton.core.util.output import independent_of_readers
+from onebaton.core.util.signals import handling_signals
 
 #: By task, the first word of each command: its module in ``onebaton.commands``, and its help.
 GROUPS = {
@@ -98,7 +98,7 @@ def main(argv: Sequence[str]) -> int:
         with handling_signals(), explaining_disk_errors():
             return _carry_out(argv)
     except OnebatonError as error:
-        from onebaton.report.console import show_error
+        from onebaton.output.report.console import show_error
 
         show_error(error)
         return error.status

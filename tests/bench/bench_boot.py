@@ -14,8 +14,8 @@ from tests.fakes.reporter import ListReporter
 from tests.kvm.lab import kvm_lab
 
 from onebaton.context.context import Context
-from onebaton.options import Options
-from onebaton.workflows.target.target import Target
+from onebaton.core.options import Options
+from onebaton.usecases.shared.target.target import Target
 
 LIMIT_S = 60.0
 ROUNDS = 3

@@ -13,10 +13,10 @@ from pathlib import Path
 
 from tests.integration.frontend_lab import Lab, front_ends
 
-from onebaton.adoption.inventory import take
-from onebaton.cloud.checks import passed
-from onebaton.cloud.probe import Probe, Targets
-from onebaton.model.secret import Secret
+from onebaton.checks.cloud.checks import passed
+from onebaton.checks.cloud.probe import Probe, Targets
+from onebaton.core.model.secret import Secret
+from onebaton.upgrade.adoption.inventory import take
 
 INVENTORY_LIMIT_S, GROWTH_LIMIT, LOGINS_LIMIT_S = 10.0, 1.3, 30.0
 FILES, HOSTS, ONE_BY_ONE = 200_000, 500, 10

@@ -21,11 +21,11 @@ from tests.real.administrator import Administrator
 from tests.real.lab import LOGS, open_estate
 from tests.real.on_files.site import FileEstate, FileSite, build_file_site
 
-from onebaton.backup.backup import read_backups
-from onebaton.backup.disks import DiskStore
-from onebaton.backup.restic import Restic
-from onebaton.model.secret import Secret
-from onebaton.report.console import PlainReporter
+from onebaton.core.model.secret import Secret
+from onebaton.maintenance.backup.backup import read_backups
+from onebaton.maintenance.backup.disks import DiskStore
+from onebaton.maintenance.backup.restic import Restic
+from onebaton.output.report.console import PlainReporter
 
 MAX_RATIO, MAX_MB, ROUNDS = 2.0, 300, 3
 

@@ -23,7 +23,7 @@ from tests.real.federation import Federation, Site, built_site
 from tests.real.lab import LOGS, Place
 from tests.real.packages import LATEST, Packages
 
-from onebaton.util.lists import grouped
+from onebaton.core.util.lists import grouped
 
 MAX_RATIO = 1.2
 APART = Place("real-apart", "apart", "10.201.70")

@@ -22,7 +22,7 @@ from tests.real.hand_built import SHARED, build_zone
 from tests.real.lab import LOGS, built_estate
 from tests.real.zone import Zone
 
-from onebaton.util.lists import grouped
+from onebaton.core.util.lists import grouped
 
 MAX_RATIO = 1.2
 

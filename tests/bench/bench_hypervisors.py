@@ -25,8 +25,8 @@ from tests.fakes.simulated.tool import running_zone
 
 from onebaton.context.context import Context
 from onebaton.context.local import SystemClock
-from onebaton.hypervisors.pool import OneHostPool
-from onebaton.options import HostRequest, Options
+from onebaton.core.options import HostRequest, Options
+from onebaton.maintenance.hypervisors.pool import OneHostPool
 from onebaton.usecases import hypervisors
 
 HOSTS, MANY, WAVE, STEP_S = 500, 5000, 50, 10.0

@@ -30,7 +30,7 @@ from tests.fakes.simulated.commands import commands
 from tests.fakes.simulated.tool import AtOnce, running_zone
 
 from onebaton import main as onebaton_main
-from onebaton.concurrency import parallel
+from onebaton.core.concurrency import parallel
 
 OLD, NEW = "6.10.0", "6.10.5"
 SIZES = (3, 5, 7, 9)

@@ -23,9 +23,9 @@ from tests.real.packages import LATEST
 from tests.real.unattended.site import NET
 
 from onebaton.context.context import Context
-from onebaton.options import Options
-from onebaton.workflows.observation import observe_once
-from onebaton.workflows.recovery.equalize import STEP_ID
+from onebaton.core.options import Options
+from onebaton.usecases.shared.observation import observe_once
+from onebaton.usecases.shared.recovery.equalize import STEP_ID
 
 NAME, ROWS = "recover", 100
 MAX_RATIO, MAX_MB = 3.0, 300

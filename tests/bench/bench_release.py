@@ -27,7 +27,7 @@ from tests.real.lab import LOGS, built_estate
 from tests.real.packages import LATEST
 from tests.real.zone import Zone
 
-from onebaton.util.lists import grouped
+from onebaton.core.util.lists import grouped
 
 MAX_RATIO = 1.2
 CURRENT = "this checkout"

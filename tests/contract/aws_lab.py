@@ -18,14 +18,14 @@ from tests.fakes.remote_shell import LocalShell
 from tests.fakes.reporter import ListReporter
 from tests.integration.ec2_cloud import OURS, REGION, SECRET, Cloud, cloud, keys_of
 
-from onebaton.config import schema
-from onebaton.config.aws import AwsConfig
 from onebaton.context.local import SystemClock
-from onebaton.model.image import Image, Schema
-from onebaton.model.node import NodeSpec
-from onebaton.platform.aws.adapter import AwsPlatform
-from onebaton.platform.terraform import S3Backend
-from onebaton.ports import Clock
+from onebaton.core.config import schema
+from onebaton.core.config.aws import AwsConfig
+from onebaton.core.model.image import Image, Schema
+from onebaton.core.model.node import NodeSpec
+from onebaton.core.ports import Clock
+from onebaton.machines.platform.aws.adapter import AwsPlatform
+from onebaton.machines.platform.terraform import S3Backend
 
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIHRlc3RzIG9ubHk= tests"
 #: What cloud-init prints of a machine at its boot, between much else.

@@ -14,8 +14,8 @@ from typing import Any
 
 from tests.contract.module_lab import PODMAN, ModuleLab, programs
 
-from onebaton.config.kvm import KvmConfig
-from onebaton.platform.kvm.adapter import KvmPlatform
+from onebaton.core.config.kvm import KvmConfig
+from onebaton.machines.platform.kvm.adapter import KvmPlatform
 
 IMAGES = "/var/lib/libvirt/images"
 ONEADMIN = 9869

@@ -16,12 +16,12 @@ import pytest
 from tests.fakes.clock import VirtualClock
 from tests.fakes.reporter import ListReporter
 
-from onebaton.config import schema
-from onebaton.model.image import Image, Schema
-from onebaton.model.node import NodeSpec
-from onebaton.platform.module import ModulePlatform
-from onebaton.platform.podman.images import Podman
-from onebaton.platform.vm import disks
+from onebaton.core.config import schema
+from onebaton.core.model.image import Image, Schema
+from onebaton.core.model.node import NodeSpec
+from onebaton.machines.platform.module import ModulePlatform
+from onebaton.machines.platform.podman.images import Podman
+from onebaton.machines.platform.vm import disks
 
 MODULE = Path(__file__).parent / "files_module"
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIHRlc3RzIG9ubHk= tests"

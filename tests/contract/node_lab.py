@@ -21,18 +21,18 @@ from tests.integration import frontend_lab
 from tests.integration.cutover_ports import CutoverPorts
 from tests.integration.frontend_lab import endpoint, front_ends
 
-from onebaton.config.schema import DatabaseConfig
-from onebaton.configuration.changes import IMAGE_ARCHIVE
 from onebaton.context.local import SystemClock
-from onebaton.errors import UnavailableError
-from onebaton.model.facts import ConfigChange
-from onebaton.model.image import Schema
-from onebaton.model.node import SshTarget
-from onebaton.model.secret import Secret
-from onebaton.model.zone import RaftState, Server
-from onebaton.node.migration.new_nodes import NewNodes
-from onebaton.ports import Clock, FrontEnds, ZoneApi
-from onebaton.zone.api import OneZone
+from onebaton.core.config.schema import DatabaseConfig
+from onebaton.core.errors import UnavailableError
+from onebaton.core.model.facts import ConfigChange
+from onebaton.core.model.image import Schema
+from onebaton.core.model.node import SshTarget
+from onebaton.core.model.secret import Secret
+from onebaton.core.model.zone import RaftState, Server
+from onebaton.core.ports import Clock, FrontEnds, ZoneApi
+from onebaton.machines.node.migration.new_nodes import NewNodes
+from onebaton.machines.node_files.changes import IMAGE_ARCHIVE
+from onebaton.machines.oned.api import OneZone
 
 #: Parameters of a suite's lab.
 KINDS = ["simulated", pytest.param("containers", marks=[pytest.mark.integration, pytest.mark.long])]

@@ -9,7 +9,7 @@ import tempfile
 from dataclasses import dataclass
 from pathlib import Path
 
-from onebaton.platform.terraform import find_executable
+from onebaton.machines.platform.terraform import find_executable
 
 ROOT = Path(__file__).parents[2]
 #: What Terraform itself looks into on Linux (its documentation, Implied Local Mirror Directories).

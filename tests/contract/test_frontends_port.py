@@ -21,13 +21,13 @@ from tests.contract.node_lab import (
 )
 from tests.integration.frontend_lab import endpoint
 
-from onebaton import ports
-from onebaton.errors import DeadlineError, RefusedError, StepFailedError, UnavailableError
-from onebaton.model.facts import FrontEndFacts, WaitingState
-from onebaton.model.node import SshTarget
-from onebaton.model.secret import Secret
-from onebaton.model.zone import RaftState, Server
-from onebaton.ports import FrontEnds
+from onebaton.core import ports
+from onebaton.core.errors import DeadlineError, RefusedError, StepFailedError, UnavailableError
+from onebaton.core.model.facts import FrontEndFacts, WaitingState
+from onebaton.core.model.node import SshTarget
+from onebaton.core.model.secret import Secret
+from onebaton.core.model.zone import RaftState, Server
+from onebaton.core.ports import FrontEnds
 
 pytestmark = pytest.mark.contract
 

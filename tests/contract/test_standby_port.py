@@ -18,18 +18,18 @@ from tests.contract.node_lab import (
 )
 from tests.integration.cutover_ports import CutoverPorts
 
-from onebaton.errors import (
+from onebaton.core.errors import (
     DeadlineError,
     RefusedError,
     StepFailedError,
     UnavailableError,
     ZoneRefusal,
 )
-from onebaton.model.cutover import Batch, WritesSinceCut
-from onebaton.model.facts import PremigratedCopy, PremigrationStage
-from onebaton.model.node import SshTarget
-from onebaton.model.zone import RaftState, Server, Vip
-from onebaton.ports import AutoRestart, Copies, Databases, SingleFrontEnd, StandBy
+from onebaton.core.model.cutover import Batch, WritesSinceCut
+from onebaton.core.model.facts import PremigratedCopy, PremigrationStage
+from onebaton.core.model.node import SshTarget
+from onebaton.core.model.zone import RaftState, Server, Vip
+from onebaton.core.ports import AutoRestart, Copies, Databases, SingleFrontEnd, StandBy
 
 pytestmark = pytest.mark.contract
 

@@ -14,11 +14,11 @@ from tests.contract.loopback import SESSION, Replay, closed, serving
 from tests.fakes.simulated.api import SimulatedApi
 from tests.fakes.simulated.cluster import quiet_zone
 
-from onebaton.errors import RefusedError, UnavailableError, ZoneRefusal
-from onebaton.model.secret import Secret
-from onebaton.model.zone import RaftState
-from onebaton.ports import ZoneApi
-from onebaton.zone.api import OneZone
+from onebaton.core.errors import RefusedError, UnavailableError, ZoneRefusal
+from onebaton.core.model.secret import Secret
+from onebaton.core.model.zone import RaftState
+from onebaton.core.ports import ZoneApi
+from onebaton.machines.oned.api import OneZone
 
 pytestmark = pytest.mark.contract
 

@@ -8,9 +8,9 @@ import pytest
 from tests.contract import loopback
 from tests.contract.loopback import SESSION, Replay, serving
 
-from onebaton.errors import OnebatonError, UnavailableError
-from onebaton.model.secret import Secret
-from onebaton.zone.api import OneZone, session_of
+from onebaton.core.errors import OnebatonError, UnavailableError
+from onebaton.core.model.secret import Secret
+from onebaton.machines.oned.api import OneZone, session_of
 
 pytestmark = pytest.mark.contract
 

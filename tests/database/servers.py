@@ -8,12 +8,12 @@ from pathlib import Path
 from tests.fakes.reporter import ListReporter
 from tests.integration.mariadbd import SCHEMA, LocalDatabase
 
-from onebaton.divergence.adapter import SshDatabases
-from onebaton.divergence.examination import examine
-from onebaton.divergence.model import Examination
-from onebaton.divergence.repair import RowWriter
-from onebaton.model.node import SshTarget
-from onebaton.node.raft import raft_log
+from onebaton.core.model.node import SshTarget
+from onebaton.machines.node.raft import raft_log
+from onebaton.zone.divergence.adapter import SshDatabases
+from onebaton.zone.divergence.examination import examine
+from onebaton.zone.divergence.model import Examination
+from onebaton.zone.divergence.repair import RowWriter
 
 MORE_TABLES = """
 CREATE TABLE vm_pool (oid INTEGER PRIMARY KEY, name VARCHAR(128), body MEDIUMTEXT, uid INTEGER,

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 from tests.integration.mariadbd import SCHEMA, LocalDatabase, mariadb_servers
 
-from onebaton import process, shell
-from onebaton.node.access.script_errors import read_error
+from onebaton.core import process, shell
+from onebaton.machines.node.access.script_errors import read_error
 
 pytestmark = [
     pytest.mark.integration,
@@ -55,7 +55,14 @@ def server(tmp_path_factory) -> Iterator[LocalDatabase]:
 def read(server: LocalDatabase, conf: str, mode: str) -> tuple[process.Completed, bytes]:
     folder: Path = server.socket.parent
     (folder / "oned.conf").write_text(conf)
-    program = ["ruby", "-e", shell.text_of("node/seeding/as_oned.rb"), "--", "oned.conf", mode]
+    program = [
+        "ruby",
+        "-e",
+        shell.text_of("machines/node/seeding/as_oned.rb"),
+        "--",
+        "oned.conf",
+        mode,
+    ]
     done = process.run(
         ["sh", "-c", '"$@" > output', "sh", *program],
         env={"MYSQL_UNIX_PORT": str(server.socket)},

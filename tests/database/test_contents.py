@@ -5,8 +5,8 @@ import shutil
 import pytest
 from tests.integration.mariadbd import SCHEMA, LocalDatabase, mariadb_servers
 
-from onebaton.node.database.digests import contents_of
-from onebaton.rehearsal.rehearse import compare
+from onebaton.machines.node.database.digests import contents_of
+from onebaton.upgrade.rehearsal.rehearse import compare
 
 pytestmark = [
     pytest.mark.integration,

@@ -10,11 +10,11 @@ import pytest
 from tests.database.servers import Servers
 from tests.integration.mariadbd import mariadb_servers
 
-from onebaton.divergence import examination
-from onebaton.divergence.model import Cause
-from onebaton.divergence.repair import list_replaced
-from onebaton.divergence.statements import READABLE_BYTES
-from onebaton.node.database.mariadb import literal
+from onebaton.machines.node.database.mariadb import literal
+from onebaton.zone.divergence import examination
+from onebaton.zone.divergence.model import Cause
+from onebaton.zone.divergence.repair import list_replaced
+from onebaton.zone.divergence.statements import READABLE_BYTES
 
 pytestmark = [
     pytest.mark.integration,

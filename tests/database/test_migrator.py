@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 from tests.integration.mariadbd import LocalDatabase, mariadb_servers
 
-from onebaton.config.schema import DatabaseConfig
-from onebaton.cutover.nodes.migrator import start_migrator
-from onebaton.errors import DeadlineError, OnebatonError, StepFailedError
-from onebaton.model.cutover import OnedbRun
-from onebaton.model.node import SshTarget
-from onebaton.node.migration.new_nodes import NewNodes
+from onebaton.core.config.schema import DatabaseConfig
+from onebaton.core.errors import DeadlineError, OnebatonError, StepFailedError
+from onebaton.core.model.cutover import OnedbRun
+from onebaton.core.model.node import SshTarget
+from onebaton.machines.node.migration.new_nodes import NewNodes
+from onebaton.upgrade.cutover.nodes.migrator import start_migrator
 
 pytestmark = [
     pytest.mark.integration,

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 from tests.integration.mariadbd import SCHEMA, LocalDatabase, mariadb_servers
 
-from onebaton.model.facts import differing_tables
-from onebaton.node.database.mariadb import Session, SqlError, whole_timeout_s
-from onebaton.node.raft import parity, raft_log
+from onebaton.core.model.facts import differing_tables
+from onebaton.machines.node.database.mariadb import Session, SqlError, whole_timeout_s
+from onebaton.machines.node.raft import parity, raft_log
 
 pytestmark = [
     pytest.mark.integration,

@@ -11,14 +11,14 @@ from pathlib import Path
 import pytest
 from tests.integration.mariadbd import SCHEMA, LocalDatabase, mariadb_servers
 
-from onebaton.config.schema import DatabaseConfig
-from onebaton.cutover.nodes.premigration import Premigration
-from onebaton.errors import StepFailedError
-from onebaton.model.cutover import OnedbRun
-from onebaton.model.node import SshTarget
-from onebaton.node.database.mariadb import standby_names
-from onebaton.node.migration.change_log import SMALL_ROWS
-from onebaton.node.migration.new_nodes import NewNodes
+from onebaton.core.config.schema import DatabaseConfig
+from onebaton.core.errors import StepFailedError
+from onebaton.core.model.cutover import OnedbRun
+from onebaton.core.model.node import SshTarget
+from onebaton.machines.node.database.mariadb import standby_names
+from onebaton.machines.node.migration.change_log import SMALL_ROWS
+from onebaton.machines.node.migration.new_nodes import NewNodes
+from onebaton.upgrade.cutover.nodes.premigration import Premigration
 
 pytestmark = [
     pytest.mark.integration,

@@ -13,13 +13,13 @@ from types import SimpleNamespace
 import pytest
 from tests.integration.mariadbd import SCHEMA, LocalDatabase, mariadb_servers
 
-from onebaton import shell
-from onebaton.errors import RefusedError, StepFailedError
-from onebaton.federation.nodes import SshFederatedNodes
-from onebaton.model.facts import LogPosition
-from onebaton.model.federation import FederatedRecord
-from onebaton.node.database.mariadb import SqlError
-from onebaton.node.raft import raft_log
+from onebaton.core import shell
+from onebaton.core.errors import RefusedError, StepFailedError
+from onebaton.core.model.facts import LogPosition
+from onebaton.core.model.federation import FederatedRecord
+from onebaton.machines.node.database.mariadb import SqlError
+from onebaton.machines.node.raft import raft_log
+from onebaton.zone.federation.nodes import SshFederatedNodes
 
 pytestmark = [
     pytest.mark.integration,
@@ -426,7 +426,7 @@ def test_the_log_of_a_backup_includes_a_marked_record(pair):
         f'{name}() {{ command {name} --socket={source.socket} "$@"; }}\n'
         for name in ("mariadb", "mariadb-dump")
     )
-    script = shell.script("node/raft/dump_log.sh", database=source.name, first=0, last=3)
+    script = shell.script("machines/node/raft/dump_log.sh", database=source.name, first=0, last=3)
     dump = subprocess.check_output(["bash", "-euc", clients + script], timeout=60)
     source.change("DELETE FROM logdb", what="emptying", timeout_s=10)
     source.rows(dump, what="restoring", timeout_s=30)

@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 from tests.integration.mariadbd import LocalDatabase, mariadb_servers
 
-from onebaton.config.schema import DatabaseConfig
-from onebaton.model.cutover import OnedbRun
-from onebaton.model.node import SshTarget
-from onebaton.node.migration.new_nodes import NewNodes
-from onebaton.node.migration.repair import Repairer, Row
+from onebaton.core.config.schema import DatabaseConfig
+from onebaton.core.model.cutover import OnedbRun
+from onebaton.core.model.node import SshTarget
+from onebaton.machines.node.migration.new_nodes import NewNodes
+from onebaton.machines.node.migration.repair import Repairer, Row
 
 pytestmark = [
     pytest.mark.integration,

@@ -11,13 +11,13 @@ from pathlib import Path
 import pytest
 from tests.integration.mariadbd import SCHEMA, LocalDatabase, mariadb_servers
 
-from onebaton import process, shell
-from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model.facts import LogPosition
-from onebaton.node.access.script_errors import CORRUPT, read_error
-from onebaton.node.database.mariadb import Session, SqlError, sql
-from onebaton.node.raft import raft_log, row_sync
-from onebaton.process import Completed
+from onebaton.core import process, shell
+from onebaton.core.errors import RefusedError, StepFailedError
+from onebaton.core.model.facts import LogPosition
+from onebaton.core.process import Completed
+from onebaton.machines.node.access.script_errors import CORRUPT, read_error
+from onebaton.machines.node.database.mariadb import Session, SqlError, sql
+from onebaton.machines.node.raft import raft_log, row_sync
 
 pytestmark = pytest.mark.integration
 
@@ -42,7 +42,7 @@ NUMBERS = itertools.count()
 
 
 def client(file: Path, mode: str) -> list[str]:
-    return ["ruby", "-e", shell.text_of("node/database/sqlite.rb"), "--", str(file), mode]
+    return ["ruby", "-e", shell.text_of("machines/node/database/sqlite.rb"), "--", str(file), mode]
 
 
 @dataclass
@@ -212,7 +212,7 @@ def test_a_value_that_mariadb_would_cut_off_is_an_error_that_does_not_show_it(sq
 def test_sqlite_answers_the_questions_of_an_observation(sqlite: Pair):
     with sqlite.source() as source:
         assert raft_log.position(source) == raft_log.position(sqlite.copy) == LogPosition(0, 0, 0)
-        facts = source.rows(sql("node/inspection/facts_sqlite.sql"), what="reading")
+        facts = source.rows(sql("machines/node/inspection/facts_sqlite.sql"), what="reading")
         host = "SELECT EXTRACTVALUE(body, '/H/HOST') FROM history WHERE vid = 1 AND seq = 0"
         assert source.rows(host, what="reading") == sqlite.rows(host) == [("a",)]
         with pytest.raises(SqlError):
@@ -236,7 +236,7 @@ def test_names_that_differ_in_a_trailing_blank_both_arrive(sqlite: Pair):
     sqlite.write("INSERT INTO user_pool (oid, name) VALUES (7, 'debian'), (8, 'debian ')")
     assert sqlite.sync() == 2
     assert sqlite.rows("SELECT oid FROM user_pool WHERE name LIKE 'debian%'") == [("7",), ("8",)]
-    assert f"\\t{COLLATION}\\t" in shell.text_of("node/database/sqlite.sh")
+    assert f"\\t{COLLATION}\\t" in shell.text_of("machines/node/database/sqlite.sh")
 
 
 def test_with_a_change_log_only_changed_rows_are_read(tracked: Pair):

@@ -7,12 +7,12 @@ from dataclasses import replace
 import pytest
 from tests.integration.mariadbd import SCHEMA, LocalDatabase, mariadb_servers
 
-from onebaton.clone import isolation, scrub
-from onebaton.clone.scrub import Identity, Production, ScrubRule
-from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model.federation import SHARED_TABLES
-from onebaton.model.secret import Secret
-from onebaton.model.zone import Server
+from onebaton.core.errors import RefusedError, StepFailedError
+from onebaton.core.model.federation import SHARED_TABLES
+from onebaton.core.model.secret import Secret
+from onebaton.core.model.zone import Server
+from onebaton.maintenance.clone import isolation, scrub
+from onebaton.maintenance.clone.scrub import Identity, Production, ScrubRule
 
 pytestmark = [
     pytest.mark.integration,

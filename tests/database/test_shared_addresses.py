@@ -4,7 +4,7 @@ import pytest
 from tests.database.test_supervisor import socket  # noqa: F401 - a fixture
 from tests.integration.mariadbd import LocalDatabase
 
-from onebaton.node.migration.shared_addresses import QUERY, describe_shared
+from onebaton.machines.node.migration.shared_addresses import QUERY, describe_shared
 
 pytestmark = pytest.mark.integration
 

@@ -11,8 +11,8 @@ from pathlib import Path
 
 from tests.e2e.running import wait_until
 
-from onebaton import process
-from onebaton.process import Completed
+from onebaton.core import process
+from onebaton.core.process import Completed
 
 
 def running_containers(cluster: str = "") -> dict[str, int]:

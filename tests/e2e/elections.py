@@ -8,9 +8,9 @@ from tests.e2e.lab import LEADER, Lab
 from tests.e2e.running import PATIENCE_S, wait_until
 from tests.faults.faults import partition
 
-from onebaton.model.secret import Secret
+from onebaton.core.model.secret import Secret
+from onebaton.machines.oned.api import OneZone
 from onebaton.supervisor.filter_rules import TABLE
-from onebaton.zone.api import OneZone
 
 #: Shorter than a candidate waits for a lost machine, and longer than a tick of its timer.
 OFFSET_S = 0.5

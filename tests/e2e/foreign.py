@@ -19,7 +19,7 @@ from tests.e2e.running import wait_until
 from tests.integration.frontend_lab import front_end_image
 from tests.kvm.hosts import disable_hairpin
 
-from onebaton.platform.podman.images import Podman
+from onebaton.machines.platform.podman.images import Podman
 
 #: The front-ends, with the last number of their addresses.
 MACHINES = {"north": 8, "south": 9, "west": 10}

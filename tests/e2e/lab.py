@@ -23,7 +23,7 @@ from tests.e2e.containers import run_in, running_containers
 from tests.e2e.running import run, wait_until
 from tests.e2e.traffic import DOCUMENT_TYPE, DeadlineTransport, Traffic
 
-from onebaton import process
+from onebaton.core import process
 
 #: Exit status of an interrupted command.
 INTERRUPTED = 130

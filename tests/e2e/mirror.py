@@ -12,10 +12,10 @@ from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-from onebaton.config.repository import RepositoryConfig
-from onebaton.image.releases import read_releases
-from onebaton.image.repository import read_index
-from onebaton.process import run
+from onebaton.core.config.repository import RepositoryConfig
+from onebaton.core.process import run
+from onebaton.machines.image.releases import read_releases
+from onebaton.machines.image.repository import read_index
 
 INDEX = "opennebula/binary-amd64/Packages"
 

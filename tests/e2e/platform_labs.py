@@ -19,8 +19,8 @@ from tests.e2e.conftest import (
 from tests.e2e.lab import ROOT, Lab
 from tests.e2e.running import run
 
-from onebaton.platform.podman.images import Podman
-from onebaton.platform.vm import disks
+from onebaton.machines.platform.podman.images import Podman
+from onebaton.machines.platform.vm import disks
 
 
 @dataclass(frozen=True)

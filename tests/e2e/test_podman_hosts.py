@@ -20,7 +20,7 @@ from tests.e2e.podman_hosts import (
 from tests.e2e.routes import route, without_nat
 from tests.e2e.running import Outcome, run, wait_until
 
-from onebaton import shell
+from onebaton.core import shell
 
 pytestmark = pytest.mark.e2e
 
@@ -152,14 +152,16 @@ def test_a_node_and_its_host_reach_each_other_wherever_an_address_is(lab: Hosted
 
 
 def test_a_host_does_not_take_its_nodes_processes_for_its_own(lab: HostedLab):
-    listing = f"{shell.script('node/service/unit.sh')}oned_processes; find_processes -x oned"
+    listing = (
+        f"{shell.script('machines/node/service/unit.sh')}oned_processes; find_processes -x oned"
+    )
     assert run_script(PLAIN, "pgrep -x oned")
     assert run_script(PLAIN, listing) == ""
     assert len(run_script(find_node(lab, PLAIN)[0], listing).split()) == 2
 
 
 def test_a_hypervisors_reboot_knows_its_nodes(lab: HostedLab):
-    listed = run_script(BRIDGED, shell.script("hypervisors/processes.sh"))
+    listed = run_script(BRIDGED, shell.script("maintenance/hypervisors/processes.sh"))
     assert listed.split()[::2] == list_nodes(BRIDGED)
 
 

@@ -11,8 +11,8 @@ from tests.e2e.conftest import LATEST, NEW, lab_of, wait_whole
 from tests.e2e.lab import Lab
 from tests.e2e.running import Running, run, running, wait_until
 
-from onebaton.errors import Status
-from onebaton.state.zone_lock import FILE
+from onebaton.core.errors import Status
+from onebaton.core.state.zone_lock import FILE
 
 pytestmark = pytest.mark.e2e
 

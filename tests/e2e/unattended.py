@@ -8,7 +8,7 @@ from tests.e2e.lab import FOLLOWER, LEADER, Lab
 from tests.e2e.renames import Renames
 from tests.e2e.running import PATIENCE_S
 
-from onebaton.errors import OnebatonError
+from onebaton.core.errors import OnebatonError
 
 #: The leader runs those that are installed.
 SERVICES = ("opennebula-gate", "opennebula-flow", "opennebula-hem")

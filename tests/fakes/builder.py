@@ -1,9 +1,9 @@
-"""Images that appear by themselves, in the place of :class:`onebaton.image.bake.PackerBuilder`."""
+"""Images that appear by themselves, in the place of ``PackerBuilder``."""
 
 from tests.fakes.platform import FakePlatform
 
-from onebaton.image.recipe import Recipe
-from onebaton.model.image import UNKNOWN_SCHEMA, Image
+from onebaton.core.model.image import UNKNOWN_SCHEMA, Image
+from onebaton.machines.image.recipe import Recipe
 
 
 class FakeBuilder:

@@ -4,16 +4,16 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from xml.etree import ElementTree
 
-from onebaton.cloud.baseline import Baseline
-from onebaton.cloud.guard import Findings, Generations
-from onebaton.cloud.removed import Origins
-from onebaton.errors import OnebatonError, UnavailableError
-from onebaton.model.finding import Finding
-from onebaton.model.node import SshTarget
-from onebaton.model.survey import CloudSurvey
-from onebaton.model.world import Member, World
-from onebaton.rollout.steps.step import StepContext
-from onebaton.series.faults import Pool
+from onebaton.checks.cloud.baseline import Baseline
+from onebaton.checks.cloud.guard import Findings, Generations
+from onebaton.checks.cloud.removed import Origins
+from onebaton.core.errors import OnebatonError, UnavailableError
+from onebaton.core.model.finding import Finding
+from onebaton.core.model.node import SshTarget
+from onebaton.core.model.survey import CloudSurvey
+from onebaton.core.model.world import Member, World
+from onebaton.core.series.faults import Pool
+from onebaton.upgrade.rollout.steps.step import StepContext
 
 _TAGS = {
     "host": "HOST",

@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from pathlib import Path
 
-from onebaton.config.schema import ClusterConfig
-from onebaton.config.starter import Choices, render_config
+from onebaton.core.config.schema import ClusterConfig
+from onebaton.core.config.starter import Choices, render_config
 
 
 def write_first(path: Path, version: str, repository: Path) -> None:

@@ -1,13 +1,13 @@
-"""Configuration files as they are found (see ``node/inspection/facts.py``)."""
+"""Configuration files as they are found (see ``machines/node/inspection/facts.py``)."""
 
 from collections.abc import Mapping, Sequence
 
 from tests.fakes.examiner import VIP
 
-from onebaton.model.facts import Unknown
-from onebaton.model.node import SshTarget
-from onebaton.model.zone import Vip
-from onebaton.node.inspection.facts import NodeConfiguration
+from onebaton.core.model.facts import Unknown
+from onebaton.core.model.node import SshTarget
+from onebaton.core.model.zone import Vip
+from onebaton.machines.node.inspection.facts import NodeConfiguration
 
 STATEMENTS = (("LOG", "d1"), ("VM_MAD", "d2"))
 FILES = (("/etc/one/cli", "f1"), ("/var/lib/one/remotes/hooks", "f2"))

@@ -5,10 +5,10 @@ from typing import Literal
 
 from tests.fakes.simulated.machines import SCHEMA
 
-from onebaton.config.schema import Gates, OnedConfig
-from onebaton.model.image import Image, Schema
-from onebaton.rollout.desired import CutoverOptions, DesiredState, Strategy
-from onebaton.views import RehearsalView, TableRow
+from onebaton.core.config.schema import Gates, OnedConfig
+from onebaton.core.model.image import Image, Schema
+from onebaton.core.views import RehearsalView, TableRow
+from onebaton.upgrade.rollout.desired import CutoverOptions, DesiredState, Strategy
 
 Method = Literal["auto", "stand-by", "offline"]
 NEXT_SCHEMA = Schema("7.0.0", "7.0.0")

@@ -2,9 +2,9 @@
 
 from collections.abc import Sequence
 
-from onebaton.model.facts import Examination, RaftHook, Unknown
-from onebaton.model.node import SshTarget
-from onebaton.model.zone import Vip
+from onebaton.core.model.facts import Examination, RaftHook, Unknown
+from onebaton.core.model.node import SshTarget
+from onebaton.core.model.zone import Vip
 
 VIP = Vip("10.0.0.100", 24, "eth0")
 HOOK = RaftHook("leader", "raft/vip.sh", ("leader", "eth0", "10.0.0.100/24"))

@@ -3,10 +3,10 @@
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
-from onebaton.model.facts import Unknown
-from onebaton.model.node import SshTarget
-from onebaton.model.survey import CloudSurvey, DriverUser, HostSoftware
-from onebaton.model.zone import Hypervisor
+from onebaton.core.model.facts import Unknown
+from onebaton.core.model.node import SshTarget
+from onebaton.core.model.survey import CloudSurvey, DriverUser, HostSoftware
+from onebaton.core.model.zone import Hypervisor
 
 
 def software(system: str = "debian 12", node: str = "6.10.5", manager: str = "apt") -> HostSoftware:

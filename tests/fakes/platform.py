@@ -1,14 +1,21 @@
-"""Machines in memory, behind :class:`onebaton.ports.Platform`."""
+"""Machines in memory, behind :class:`onebaton.core.ports.Platform`."""
 
 import contextlib
 import itertools
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from onebaton.errors import ConfigError, RefusedError, UnavailableError
-from onebaton.model.hosts import Placement
-from onebaton.model.image import Image, Schema
-from onebaton.model.node import Node, NodeSpec, NodeState, Preview, RecordedChange, StateIdentity
+from onebaton.core.errors import ConfigError, RefusedError, UnavailableError
+from onebaton.core.model.hosts import Placement
+from onebaton.core.model.image import Image, Schema
+from onebaton.core.model.node import (
+    Node,
+    NodeSpec,
+    NodeState,
+    Preview,
+    RecordedChange,
+    StateIdentity,
+)
 
 
 @dataclass

@@ -1,9 +1,9 @@
-"""Scripts for other machines, behind :class:`onebaton.platform.aws.adapter.RemoteShell`."""
+"""Scripts for other machines, behind the port ``RemoteShell`` of the platform aws."""
 
 import subprocess
 
-from onebaton.model.node import SshTarget
-from onebaton.process import Completed, ProgramError
+from onebaton.core.model.node import SshTarget
+from onebaton.core.process import Completed, ProgramError
 
 BOOTED = """
 systemctl() { echo running; }

@@ -1,6 +1,6 @@
 """Rows of OpenNebula's database, written by their bodies."""
 
-from onebaton.series.downgrade.rows import Row
+from onebaton.core.series.downgrade.rows import Row
 
 
 def row(table: str, body: str, oid: int = 7, **columns: object) -> Row:

@@ -1,9 +1,9 @@
-"""Keys and bytes in memory, behind :class:`onebaton.ports.Store`."""
+"""Keys and bytes in memory, behind :class:`onebaton.core.ports.Store`."""
 
 from collections.abc import Iterator
 
-from onebaton.notes import Notes, open_notes
-from onebaton.ports import Store
+from onebaton.context.notes import Notes, open_notes
+from onebaton.core.ports import Store
 
 
 class MemoryStore:

@@ -14,7 +14,7 @@ from tests.e2e.running import wait_until
 from tests.faults.faults import container_at, partition
 from tests.raft.faults import Fault, Kind
 
-from onebaton.errors import OnebatonError
+from onebaton.core.errors import OnebatonError
 
 #: Acts on the node at an address, for about that many seconds.
 Outage = Callable[[HostedLab, str, float], None]

@@ -8,7 +8,7 @@ from tests.e2e.running import run
 from tests.e2e.traffic import DOCUMENT, SERVICE_TYPE
 from tests.faults.faults import podman
 
-from onebaton.configuration.edits import PASSED_ON, SAVED
+from onebaton.machines.node_files.edits import PASSED_ON, SAVED
 
 pytestmark = [pytest.mark.faults]
 

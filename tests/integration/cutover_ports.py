@@ -6,8 +6,8 @@ from dataclasses import fields
 import pytest
 from tests.fakes.reporter import ListReporter
 
-from onebaton.cutover.nodes.adapters import make_cutover_ports
-from onebaton.node.migration.new_nodes import NewNodes
+from onebaton.machines.node.migration.new_nodes import NewNodes
+from onebaton.upgrade.cutover.nodes.adapters import make_cutover_ports
 
 
 class FailingOnWarnings(ListReporter):

@@ -20,8 +20,8 @@ from tests.fakes.reporter import ListReporter
 from tests.integration.ec2_cloud import REGION, Cloud
 from tests.integration.metadata import MetadataServer
 
-from onebaton.config.aws import INTERFACE_NAME
-from onebaton.platform.podman.images import Podman, PodmanBuild
+from onebaton.core.config.aws import INTERFACE_NAME
+from onebaton.machines.platform.podman.images import Podman, PodmanBuild
 
 if TYPE_CHECKING:
     from mypy_boto3_ec2.type_defs import InstanceTypeDef

@@ -20,15 +20,15 @@ from tests.e2e.traffic import DeadlineTransport
 from tests.fakes.cluster_config import cluster_config
 from tests.fakes.reporter import ListReporter
 
-from onebaton.config.schema import SshConfig
 from onebaton.context.local import SystemClock
-from onebaton.frontends import SshFrontEnds
-from onebaton.model.node import SshTarget
-from onebaton.model.secret import Secret
-from onebaton.model.zone import Server, Vip
-from onebaton.node.access.ssh import Ssh
-from onebaton.node.seeding.seed_pipes import SeedByPipes
-from onebaton.platform.podman.images import Podman, PodmanBuild
+from onebaton.core.config.schema import SshConfig
+from onebaton.core.model.node import SshTarget
+from onebaton.core.model.secret import Secret
+from onebaton.core.model.zone import Server, Vip
+from onebaton.machines.frontends import SshFrontEnds
+from onebaton.machines.node.access.ssh import Ssh
+from onebaton.machines.node.seeding.seed_pipes import SeedByPipes
+from onebaton.machines.platform.podman.images import Podman, PodmanBuild
 
 CACHE = ROOT / ".cache"
 IMAGE = "localhost/onebaton-test-front-end"

@@ -10,9 +10,9 @@ from pathlib import Path
 from tests.e2e.running import PATIENCE_S
 from tests.standin.harness import new_data
 
-from onebaton import process
-from onebaton.node.database.mariadb import Rows, Session, read_rows
-from onebaton.process import Completed
+from onebaton.core import process
+from onebaton.core.process import Completed
+from onebaton.machines.node.database.mariadb import Rows, Session, read_rows
 
 #: Tables as oned 6.10 creates them (names and types of its schema).
 SCHEMA = """

@@ -14,12 +14,12 @@ from pathlib import Path
 from tests.fakes.clock import VirtualClock
 from tests.fakes.reporter import ListReporter
 
-from onebaton.config import schema
-from onebaton.config.podman import PodmanConfig
-from onebaton.model.image import Image, Schema
-from onebaton.model.node import NodeSpec
-from onebaton.platform.podman.adapter import PodmanPlatform
-from onebaton.platform.podman.images import Podman
+from onebaton.core.config import schema
+from onebaton.core.config.podman import PodmanConfig
+from onebaton.core.model.image import Image, Schema
+from onebaton.core.model.node import NodeSpec
+from onebaton.machines.platform.podman.adapter import PodmanPlatform
+from onebaton.machines.platform.podman.images import Podman
 
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIHRlc3RzIG9ubHk= tests"
 #: create-node.sh tries the container runtime with the last three.

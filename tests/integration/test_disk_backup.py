@@ -5,11 +5,11 @@ import pytest
 from tests.integration.test_local_files import CONTENTS, STORES, Machines, lab, two  # noqa: F401
 from tests.tools.test_restic import repository
 
-from onebaton.backup.catalogue import Catalogue
-from onebaton.backup.disks import DiskStore
-from onebaton.backup.leader_disks import LeaderDisks
-from onebaton.errors import StepFailedError
-from onebaton.localfiles.archives import Archives
+from onebaton.core.errors import StepFailedError
+from onebaton.maintenance.backup.catalogue import Catalogue
+from onebaton.maintenance.backup.disks import DiskStore
+from onebaton.maintenance.backup.leader_disks import LeaderDisks
+from onebaton.zone.localfiles.archives import Archives
 
 pytestmark = pytest.mark.integration
 

@@ -12,18 +12,18 @@ from tests.cases import read_case
 from tests.integration.frontend_lab import Lab, front_ends
 from tests.integration.test_inventory import accept_all, with_fates
 
-from onebaton.adoption.inventory import take
-from onebaton.cloud.checks import find_failures, passed
-from onebaton.cloud.probe import Probe, Targets
-from onebaton.cloud.surface import Surface
-from onebaton.config.inventory import InventoryConfig
-from onebaton.configuration.carried import read_paths
-from onebaton.configuration.firewall import apply_firewall
+from onebaton.checks.cloud.checks import find_failures, passed
+from onebaton.checks.cloud.probe import Probe, Targets
+from onebaton.checks.cloud.surface import Surface
 from onebaton.context.local import SystemClock
-from onebaton.errors import ConfigError
-from onebaton.jobs.adapter import SshJobs
-from onebaton.jobs.rules import describe_jobs
-from onebaton.rehearsal.isolation import NodeIsolation
+from onebaton.core.config.inventory import InventoryConfig
+from onebaton.core.errors import ConfigError
+from onebaton.machines.node_files.carried import read_paths
+from onebaton.machines.node_files.firewall import apply_firewall
+from onebaton.maintenance.jobs.adapter import SshJobs
+from onebaton.maintenance.jobs.rules import describe_jobs
+from onebaton.upgrade.adoption.inventory import take
+from onebaton.upgrade.rehearsal.isolation import NodeIsolation
 
 pytestmark = [pytest.mark.integration, pytest.mark.long]
 

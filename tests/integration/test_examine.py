@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-import onebaton.node
+import onebaton.machines.node
 
 pytestmark = pytest.mark.integration
 
-SCRIPTS = Path(onebaton.node.__file__).parent
+SCRIPTS = Path(onebaton.machines.node.__file__).parent
 
 
 def lines_of(script: str, pattern: str) -> str:

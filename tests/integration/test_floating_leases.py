@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from onebaton import shell
+from onebaton.core import shell
 
 pytestmark = pytest.mark.integration
 
@@ -45,7 +45,7 @@ def test_each_address_is_claimed_by_the_holder_of_its_lease(tmp_path, kind, nic,
         f"<{k}>{v}</{k}>" for k, v in {"AR_ID": 0, "FLOATING_IP": "YES", **nic}.items()
     )
     body = f"<{kind}><TEMPLATE><NIC>{values}</NIC></TEMPLATE></{kind}>"
-    script = shell.script("node/migration/floating_leases.sh")
+    script = shell.script("machines/node/migration/floating_leases.sh")
     script += 'write_fsck_correction "$0"; RUBYOPT=-r$0 ruby -e "$1" "$2"'
     argv = ["bash", "-euc", script, tmp_path / "leases.rb", FSCK, body]
     assert json.loads(subprocess.check_output(argv, timeout=60)) == {"taken": "VM", **claimed}

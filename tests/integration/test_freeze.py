@@ -12,8 +12,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from tests.integration.frontend_lab import Lab, endpoint, found_and_seed, front_ends, wait_for
 
-from onebaton.errors import UnavailableError
-from onebaton.model.node import SshTarget
+from onebaton.core.errors import UnavailableError
+from onebaton.core.model.node import SshTarget
 
 pytestmark = pytest.mark.integration
 

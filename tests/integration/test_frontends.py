@@ -23,15 +23,15 @@ from tests.integration.frontend_lab import (
     wait_for,
 )
 
-from onebaton.configuration.changes import IMAGE_ARCHIVE
-from onebaton.errors import RefusedError, StepFailedError, UnavailableError
-from onebaton.model.image import Schema
-from onebaton.model.node import SshTarget
-from onebaton.model.secret import Secret
-from onebaton.model.zone import Server
-from onebaton.node.drivers.stale_database import find_misplaced_vms
-from onebaton.node.inspection.facts import facts_script
-from onebaton.process import ProgramError
+from onebaton.core.errors import RefusedError, StepFailedError, UnavailableError
+from onebaton.core.model.image import Schema
+from onebaton.core.model.node import SshTarget
+from onebaton.core.model.secret import Secret
+from onebaton.core.model.zone import Server
+from onebaton.core.process import ProgramError
+from onebaton.machines.node.drivers.stale_database import find_misplaced_vms
+from onebaton.machines.node.inspection.facts import facts_script
+from onebaton.machines.node_files.changes import IMAGE_ARCHIVE
 
 pytestmark = pytest.mark.integration
 ANY_ADDRESS = "0.0.0.0"  # noqa: S104 - in a container of the lab

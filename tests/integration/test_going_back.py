@@ -4,11 +4,11 @@ import pytest
 from tests.fakes.reporter import ListReporter
 from tests.integration.frontend_lab import found_zone, front_ends
 
-from onebaton.config.schema import DatabaseConfig
-from onebaton.node.migration.new_nodes import NewNodes
-from onebaton.rollback.chain import Chain
-from onebaton.rollback.databases.adapter import SshReversal
-from onebaton.rollback.databases.machines import Machines
+from onebaton.core.config.schema import DatabaseConfig
+from onebaton.machines.node.migration.new_nodes import NewNodes
+from onebaton.upgrade.rollback.chain import Chain
+from onebaton.upgrade.rollback.databases.adapter import SshReversal
+from onebaton.upgrade.rollback.databases.machines import Machines
 
 pytestmark = pytest.mark.integration
 

@@ -14,17 +14,17 @@ from tests.fakes.cluster_config import cluster_config
 from tests.fakes.hypervisors import software
 from tests.integration.frontend_lab import Lab, front_ends, wait_for
 
-from onebaton import shell
-from onebaton.cloud.probe import Probe
-from onebaton.cloud.survey import parse_software
-from onebaton.config.hypervisors import HostUpgradeConfig
-from onebaton.config.repository import RepositoryConfig
-from onebaton.config.types import SecretSource
-from onebaton.errors import DeadlineError, StepFailedError
-from onebaton.hypervisors import machines
-from onebaton.hypervisors.model import Inspection, Machine
-from onebaton.hypervisors.preflight import check_sudoers, list_side_effects
-from onebaton.model.secret import Secret
+from onebaton.checks.cloud.probe import Probe
+from onebaton.checks.cloud.survey import parse_software
+from onebaton.core import shell
+from onebaton.core.config.hypervisors import HostUpgradeConfig
+from onebaton.core.config.repository import RepositoryConfig
+from onebaton.core.config.types import SecretSource
+from onebaton.core.errors import DeadlineError, StepFailedError
+from onebaton.core.model.secret import Secret
+from onebaton.maintenance.hypervisors import machines
+from onebaton.maintenance.hypervisors.model import Inspection, Machine
+from onebaton.maintenance.hypervisors.preflight import check_sudoers, list_side_effects
 
 pytestmark = pytest.mark.integration
 
@@ -61,7 +61,7 @@ class Hypervisor:
 
     @property
     def release(self) -> str:
-        return parse_software(0, self.sh(shell.script("cloud/host_software.sh"))).release
+        return parse_software(0, self.sh(shell.script("checks/cloud/host_software.sh"))).release
 
     def inspect(self, release: str = NEW) -> Inspection:
         return self.adapter.inspect(self.machine, release)

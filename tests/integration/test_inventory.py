@@ -11,17 +11,17 @@ from pathlib import Path
 import pytest
 from tests.integration.frontend_lab import Lab, front_ends
 
-from onebaton.adoption import proposal
-from onebaton.adoption.inventory import Inventory, review, take
-from onebaton.adoption.scan import scan
-from onebaton.cloud.checks import find_failures, passed
-from onebaton.cloud.probe import Probe, Targets
-from onebaton.config.inventory import InventoryConfig
-from onebaton.config.yaml_file import YamlFile
-from onebaton.configuration.changes import IMAGE_ARCHIVE
-from onebaton.frontends import SshFrontEnds
-from onebaton.model.node import SshTarget
-from onebaton.node.service.oned_log import read_logs
+from onebaton.checks.cloud.checks import find_failures, passed
+from onebaton.checks.cloud.probe import Probe, Targets
+from onebaton.core.config.inventory import InventoryConfig
+from onebaton.core.config.yaml_file import YamlFile
+from onebaton.core.model.node import SshTarget
+from onebaton.machines.frontends import SshFrontEnds
+from onebaton.machines.node.service.oned_log import read_logs
+from onebaton.machines.node_files.changes import IMAGE_ARCHIVE
+from onebaton.upgrade.adoption import proposal
+from onebaton.upgrade.adoption.inventory import Inventory, review, take
+from onebaton.upgrade.adoption.scan import scan
 
 pytestmark = pytest.mark.integration
 

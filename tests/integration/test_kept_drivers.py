@@ -7,12 +7,12 @@ import pytest
 from tests.e2e.containers import run_script
 from tests.integration.frontend_lab import endpoint, found_zone, front_ends, wait_for
 
-from onebaton.errors import RefusedError
-from onebaton.model.world import Health, Member
-from onebaton.model.zone import Server
-from onebaton.node.database.mariadb import NodeDatabase
-from onebaton.operations.handover.adapter import SshDrivers
-from onebaton.operations.handover.model import Examination, Parcel
+from onebaton.core.errors import RefusedError
+from onebaton.core.model.world import Health, Member
+from onebaton.core.model.zone import Server
+from onebaton.machines.node.database.mariadb import NodeDatabase
+from onebaton.upgrade.operations.handover.adapter import SshDrivers
+from onebaton.upgrade.operations.handover.model import Examination, Parcel
 
 pytestmark = pytest.mark.integration
 

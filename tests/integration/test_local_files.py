@@ -13,18 +13,18 @@ from tests.fakes.store import MemoryStore
 from tests.integration.frontend_lab import found_zone, front_ends
 from tests.integration.test_inventory import KEEP_CONFIGURATION, with_fates
 
-from onebaton import shell
-from onebaton.config.inventory import InventoryConfig
-from onebaton.configuration.edits import PASSED_ON_PATTERN
-from onebaton.errors import RefusedError, StepFailedError
-from onebaton.localfiles.adapter import HIDING_SCRIPT, SshDisks
-from onebaton.localfiles.choices import Choices
-from onebaton.localfiles.model import Entry
-from onebaton.localfiles.mover import Mover
-from onebaton.localfiles.notes import FileNotes
-from onebaton.localfiles.surveying import Machines as Zone
-from onebaton.node.database.mariadb import NodeDatabase
-from onebaton.rollout.steps.files import FileHandOver
+from onebaton.core import shell
+from onebaton.core.config.inventory import InventoryConfig
+from onebaton.core.errors import RefusedError, StepFailedError
+from onebaton.machines.node.database.mariadb import NodeDatabase
+from onebaton.machines.node_files.edits import PASSED_ON_PATTERN
+from onebaton.upgrade.rollout.steps.files import FileHandOver
+from onebaton.zone.localfiles.adapter import HIDING_SCRIPT, SshDisks
+from onebaton.zone.localfiles.choices import Choices
+from onebaton.zone.localfiles.model import Entry
+from onebaton.zone.localfiles.mover import Mover
+from onebaton.zone.localfiles.notes import FileNotes
+from onebaton.zone.localfiles.surveying import Machines as Zone
 
 pytestmark = pytest.mark.integration
 
@@ -229,7 +229,7 @@ def test_a_node_hides_its_files_only_after_an_unplanned_failover(two):
     # A planned change.
     service.stop(two.new, mask=True, timeout_s=60)
     assert not is_hidden_while_led_by(two.old)
-    two.as_root(two.new, shell.script("node/service/unit.sh") + "\nunmask_unit")
+    two.as_root(two.new, shell.script("machines/node/service/unit.sh") + "\nunmask_unit")
     assert not is_hidden_while_led_by(two.old)
     # A failure, after which at first nobody leads.
     assert not is_hidden_while_led_by(two.new)

@@ -8,13 +8,13 @@ from tests.cases import read_case
 from tests.integration.frontend_lab import Lab, front_ends
 from tests.integration.test_inventory import KEEP_CONFIGURATION, accept_all, with_fates
 
-from onebaton.adoption.inventory import take, without_fate
-from onebaton.adoption.proposal import fetch_baked
-from onebaton.cloud.checks import find_failures, passed
-from onebaton.cloud.probe import Probe, Targets
-from onebaton.config.inventory import InventoryConfig
-from onebaton.configuration.changes import IMAGE_ARCHIVE
-from onebaton.node.database.mariadb import NodeDatabase, literal
+from onebaton.checks.cloud.checks import find_failures, passed
+from onebaton.checks.cloud.probe import Probe, Targets
+from onebaton.core.config.inventory import InventoryConfig
+from onebaton.machines.node.database.mariadb import NodeDatabase, literal
+from onebaton.machines.node_files.changes import IMAGE_ARCHIVE
+from onebaton.upgrade.adoption.inventory import take, without_fate
+from onebaton.upgrade.adoption.proposal import fetch_baked
 
 pytestmark = pytest.mark.integration
 

@@ -8,14 +8,14 @@ import pytest
 from tests.fakes.certificates import issue
 from tests.integration.frontend_lab import Lab, front_ends, wait_for
 
-from onebaton.config.inventory import InventoryConfig
-from onebaton.configuration.overlay.check import OverlayCheck
-from onebaton.configuration.overlay.model import Entry
-from onebaton.errors import RefusedError, StepFailedError
-from onebaton.node.state_copy import StateCopies
-from onebaton.renewal.adapter import SecretFiles
-from onebaton.renewal.certificates import list_serials
-from onebaton.renewal.step import choose_files
+from onebaton.core.config.inventory import InventoryConfig
+from onebaton.core.errors import RefusedError, StepFailedError
+from onebaton.machines.node.state_copy import StateCopies
+from onebaton.machines.node_files.overlay.check import OverlayCheck
+from onebaton.machines.node_files.overlay.model import Entry
+from onebaton.maintenance.renewal.adapter import SecretFiles
+from onebaton.maintenance.renewal.certificates import list_serials
+from onebaton.maintenance.renewal.step import choose_files
 
 pytestmark = pytest.mark.integration
 

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 from tests.cases import read_case
 
-from onebaton import shell
-from onebaton.configuration.references import parse_references
+from onebaton.core import shell
+from onebaton.machines.node_files.references import parse_references
 
 pytestmark = pytest.mark.integration
 
@@ -79,7 +79,9 @@ class FrontEnd:
     def storage(self) -> tuple[list[str], list[str]]:
         """The directories that new nodes would lack, and the objects bound to the machine."""
         output = self.run(
-            "localfiles/find_own.sh", 'local_datastores; echo "${bound[*]-}"', database="opennebula"
+            "zone/localfiles/find_own.sh",
+            'local_datastores; echo "${bound[*]-}"',
+            database="opennebula",
         )
         *directories, bound = output.splitlines()
         return directories, bound.split()
@@ -87,11 +89,11 @@ class FrontEnd:
     def references(self) -> dict[str, tuple[str, bool]]:
         """The target of each, and whether the rollout moves it."""
         names = f"{ADDRESS} one one.example"
-        output = self.run("configuration/references.sh", names=names, database="opennebula")
+        output = self.run("machines/node_files/references.sh", names=names, database="opennebula")
         return {one.what: (one.target, not one.remedy) for one in parse_references(output, VIP)}
 
     def misfits(self) -> list[list[str]]:
-        output = self.run("node/inspection/check_sqlite.sh", limit=20)
+        output = self.run("machines/node/inspection/check_sqlite.sh", limit=20)
         return [line.split("\t")[1:4] for line in output.splitlines()]
 
 

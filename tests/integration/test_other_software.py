@@ -10,17 +10,17 @@ from tests.cases import read_case
 from tests.integration.frontend_lab import Lab, front_ends, wait_for
 from tests.integration.test_inventory import fates_of, with_fates
 
-from onebaton.adoption import foreign
-from onebaton.adoption.inventory import take
-from onebaton.cloud.checks import find_failures, passed
-from onebaton.cloud.compare import Seen, SshCloud
-from onebaton.cloud.monitors import list_monitors, run_monitors
-from onebaton.cloud.probe import Probe, Targets
-from onebaton.config.inventory import InventoryConfig
+from onebaton.checks.cloud.checks import find_failures, passed
+from onebaton.checks.cloud.compare import Seen, SshCloud
+from onebaton.checks.cloud.monitors import list_monitors, run_monitors
+from onebaton.checks.cloud.probe import Probe, Targets
 from onebaton.context.local import SystemClock
-from onebaton.image import baked
-from onebaton.node.inspection.facts import Examiner
-from onebaton.templates import part
+from onebaton.core.config.inventory import InventoryConfig
+from onebaton.core.templates import part
+from onebaton.machines.image import baked
+from onebaton.machines.node.inspection.facts import Examiner
+from onebaton.upgrade.adoption import foreign
+from onebaton.upgrade.adoption.inventory import take
 
 pytestmark = pytest.mark.integration
 

@@ -14,21 +14,21 @@ import pytest
 from tests.integration.cutover_ports import CutoverPorts
 from tests.integration.frontend_lab import Lab, endpoint, found_zone, front_ends, wait_for
 
-from onebaton.config.schema import DatabaseConfig
-from onebaton.cutover.nodes.copies import SshCopies
-from onebaton.cutover.nodes.premigration import DERIVED, VERSIONS, Premigration
-from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model.facts import LogPosition, PremigrationStage
-from onebaton.model.node import SshTarget
-from onebaton.model.zone import Server
-from onebaton.node.database import object_xml
-from onebaton.node.database.digests import Contents, contents_of
-from onebaton.node.database.mariadb import NodeDatabase, literal
-from onebaton.node.migration.change_log import USED
-from onebaton.node.migration.new_nodes import NewNodes
-from onebaton.node.raft import raft_log
-from onebaton.rehearsal.migrations import Migrations, PremigrationProof
-from onebaton.zone.api import DOCUMENT_TYPE
+from onebaton.core.config.schema import DatabaseConfig
+from onebaton.core.errors import RefusedError, StepFailedError
+from onebaton.core.model.facts import LogPosition, PremigrationStage
+from onebaton.core.model.node import SshTarget
+from onebaton.core.model.zone import Server
+from onebaton.machines.node.database import object_xml
+from onebaton.machines.node.database.digests import Contents, contents_of
+from onebaton.machines.node.database.mariadb import NodeDatabase, literal
+from onebaton.machines.node.migration.change_log import USED
+from onebaton.machines.node.migration.new_nodes import NewNodes
+from onebaton.machines.node.raft import raft_log
+from onebaton.machines.oned.api import DOCUMENT_TYPE
+from onebaton.upgrade.cutover.nodes.copies import SshCopies
+from onebaton.upgrade.cutover.nodes.premigration import DERIVED, VERSIONS, Premigration
+from onebaton.upgrade.rehearsal.migrations import Migrations, PremigrationProof
 
 pytestmark = pytest.mark.integration
 
@@ -223,7 +223,7 @@ def test_a_seed_is_set_aside_once(road):
 
 
 def test_a_copy_is_kept_in_sync_in_the_background(road, monkeypatch):
-    monkeypatch.setattr("onebaton.cutover.nodes.copies.SYNC_PAUSE_S", 0.2)
+    monkeypatch.setattr("onebaton.upgrade.cutover.nodes.copies.SYNC_PAUSE_S", 0.2)
     position = road.lab.frontends.raft.log_position
     with road.copies.keeping_in_sync(road.source, [road.node], timeout_s=60):
         index = road.write("UPDATE template_pool SET other_u = 1 - other_u")

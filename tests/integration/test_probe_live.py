@@ -7,13 +7,13 @@ from collections.abc import Sequence
 import pytest
 from tests.standin.harness import SECRET, mariadb, wait_for, zone
 
-from onebaton.model.facts import Unknown
-from onebaton.model.node import SshTarget
-from onebaton.model.secret import Secret
-from onebaton.model.world import Health, World
-from onebaton.zone.api import OneZone
-from onebaton.zone.observe import Observer
-from onebaton.zone.probe import PREFIX, VIP_TARGET, Probe
+from onebaton.core.model.facts import Unknown
+from onebaton.core.model.node import SshTarget
+from onebaton.core.model.secret import Secret
+from onebaton.core.model.world import Health, World
+from onebaton.machines.oned.api import OneZone
+from onebaton.machines.oned.observe import Observer
+from onebaton.machines.oned.probe import PREFIX, VIP_TARGET, Probe
 
 pytestmark = pytest.mark.integration
 

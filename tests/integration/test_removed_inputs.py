@@ -6,8 +6,8 @@ from collections.abc import Iterator
 import pytest
 from tests.integration.frontend_lab import Lab, front_ends, wait_for
 
-from onebaton.cloud.probe import Probe
-from onebaton.cloud.removed import Origins, Removal, list_departures
+from onebaton.checks.cloud.probe import Probe
+from onebaton.checks.cloud.removed import Origins, Removal, list_departures
 
 pytestmark = pytest.mark.integration
 

@@ -9,20 +9,20 @@ import pytest
 from tests.fakes.reporter import ListReporter
 from tests.integration.frontend_lab import Lab, endpoint, found_zone, front_ends, wait_for
 
-from onebaton.config.schema import DatabaseConfig
-from onebaton.cutover.nodes.dumps import SshDumps
-from onebaton.model.cutover import CutoverPhase, CutoverRecord
-from onebaton.model.finding import BlockedError
-from onebaton.model.node import SshTarget
-from onebaton.model.zone import Server
-from onebaton.node.database.mariadb import NodeDatabase
-from onebaton.node.migration.new_nodes import NewNodes
-from onebaton.node.raft import parity, raft_log
-from onebaton.rollback.chain import Chain
-from onebaton.rollback.databases import conversion
-from onebaton.rollback.databases.adapter import SshReversal
-from onebaton.rollback.databases.machines import Machines
-from onebaton.rollback.model import Sides
+from onebaton.core.config.schema import DatabaseConfig
+from onebaton.core.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.core.model.finding import BlockedError
+from onebaton.core.model.node import SshTarget
+from onebaton.core.model.zone import Server
+from onebaton.machines.node.database.mariadb import NodeDatabase
+from onebaton.machines.node.migration.new_nodes import NewNodes
+from onebaton.machines.node.raft import parity, raft_log
+from onebaton.upgrade.cutover.nodes.dumps import SshDumps
+from onebaton.upgrade.rollback.chain import Chain
+from onebaton.upgrade.rollback.databases import conversion
+from onebaton.upgrade.rollback.databases.adapter import SshReversal
+from onebaton.upgrade.rollback.databases.machines import Machines
+from onebaton.upgrade.rollback.model import Sides
 
 pytestmark = pytest.mark.integration
 

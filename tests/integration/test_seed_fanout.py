@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from onebaton import process
-from onebaton.errors import DeadlineError
-from onebaton.node.seeding import seed
-from onebaton.node.seeding.seed_pipes import Target, copy_to_all
+from onebaton.core import process
+from onebaton.core.errors import DeadlineError
+from onebaton.machines.node.seeding import seed
+from onebaton.machines.node.seeding.seed_pipes import Target, copy_to_all
 
 pytestmark = pytest.mark.integration
 

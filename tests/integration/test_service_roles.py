@@ -6,7 +6,7 @@ import subprocess
 import pytest
 from tests.cases import read_case
 
-from onebaton import shell
+from onebaton.core import shell
 
 pytestmark = pytest.mark.integration
 
@@ -45,7 +45,7 @@ QUEUE = {
     ],
 )
 def test_a_role_is_read_as_oned_reads_it(text, contents):
-    program = shell.text_of("node/migration/service_roles.rb") + MIGRATOR
+    program = shell.text_of("machines/node/migration/service_roles.rb") + MIGRATOR
     done = subprocess.run(
         ["ruby", "-e", program], input=text, capture_output=True, text=True, check=True, timeout=60
     )

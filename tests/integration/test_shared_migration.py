@@ -4,9 +4,9 @@ import pytest
 from tests.integration.cutover_ports import CutoverPorts
 from tests.integration.frontend_lab import found_and_seed, front_ends
 
-from onebaton.config.schema import DatabaseConfig
-from onebaton.model.facts import PremigrationStage
-from onebaton.node.migration.new_nodes import NewNodes
+from onebaton.core.config.schema import DatabaseConfig
+from onebaton.core.model.facts import PremigrationStage
+from onebaton.machines.node.migration.new_nodes import NewNodes
 
 pytestmark = pytest.mark.integration
 

@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from onebaton import shell
+from onebaton.core import shell
 
 pytestmark = pytest.mark.integration
 
@@ -18,7 +18,7 @@ UNMEASURED = base64.b64encode(b"<TOTAL_MB>0</TOTAL_MB>").decode()
 )
 def test_only_a_clone_monitors_its_datastores(tmp_path, arguments, answered):
     driver = tmp_path / "one_datastore"
-    driver.write_text(shell.text_of("configuration/simulator.rb"))
+    driver.write_text(shell.text_of("machines/node_files/simulator.rb"))
     requests = f"INIT\nMONITOR - 2 {UNMEASURED}\nSTAT - 3 {UNMEASURED}"
     # The driver ends with its input, and answers after half a second.
     script = '{ echo "$1"; sleep 3; } | ruby "${@:2}"'

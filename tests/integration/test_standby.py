@@ -13,15 +13,15 @@ from tests.e2e.running import PATIENCE_S
 from tests.integration.cutover_ports import CutoverPorts
 from tests.integration.frontend_lab import PASSWORD, Lab, endpoint, found_zone, front_ends, wait_for
 
-from onebaton.config.schema import DatabaseConfig
-from onebaton.cutover.nodes import auto_restart
-from onebaton.errors import OnebatonError, RefusedError, StepFailedError, UnavailableError
-from onebaton.model.facts import PremigrationStage, Unknown
-from onebaton.model.node import SshTarget
-from onebaton.model.secret import Secret
-from onebaton.model.zone import RaftState, Server
-from onebaton.node.migration.new_nodes import NewNodes
-from onebaton.zone.api import session_of
+from onebaton.core.config.schema import DatabaseConfig
+from onebaton.core.errors import OnebatonError, RefusedError, StepFailedError, UnavailableError
+from onebaton.core.model.facts import PremigrationStage, Unknown
+from onebaton.core.model.node import SshTarget
+from onebaton.core.model.secret import Secret
+from onebaton.core.model.zone import RaftState, Server
+from onebaton.machines.node.migration.new_nodes import NewNodes
+from onebaton.machines.oned.api import session_of
+from onebaton.upgrade.cutover.nodes import auto_restart
 
 pytestmark = pytest.mark.integration
 

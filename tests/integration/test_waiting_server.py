@@ -8,12 +8,12 @@ from collections.abc import Iterator
 import pytest
 from tests.integration.frontend_lab import PASSWORD, Lab, endpoint, found_zone, front_ends, wait_for
 
-from onebaton.errors import DeadlineError, RefusedError, StepFailedError
-from onebaton.model.facts import WaitingState
-from onebaton.model.node import SshTarget
-from onebaton.model.secret import Secret
-from onebaton.model.zone import Server
-from onebaton.zone.api import OneZone
+from onebaton.core.errors import DeadlineError, RefusedError, StepFailedError
+from onebaton.core.model.facts import WaitingState
+from onebaton.core.model.node import SshTarget
+from onebaton.core.model.secret import Secret
+from onebaton.core.model.zone import Server
+from onebaton.machines.oned.api import OneZone
 
 pytestmark = pytest.mark.integration
 

@@ -6,15 +6,15 @@ import pytest
 from tests.fakes.cluster_config import cluster_config
 from tests.integration.frontend_lab import Lab, found_zone, front_ends
 
-from onebaton.configuration.hardware import FILE
-from onebaton.node.database.mariadb import literal
-from onebaton.node.migration.new_nodes import NewNodes
-from onebaton.views import WorkloadsView
-from onebaton.workloads.model import VM_TEMPLATE
-from onebaton.workloads.samples import list_samples
-from onebaton.workloads.sandbox.sandboxes import Sandboxes
-from onebaton.workloads.sandbox.settings import DIRECTORY, NEW, OLD
-from onebaton.workloads.trial import UNTRIED, try_workloads
+from onebaton.core.views import WorkloadsView
+from onebaton.machines.node.database.mariadb import literal
+from onebaton.machines.node.migration.new_nodes import NewNodes
+from onebaton.machines.node_files.hardware import FILE
+from onebaton.upgrade.trials.model import VM_TEMPLATE
+from onebaton.upgrade.trials.samples import list_samples
+from onebaton.upgrade.trials.sandbox.sandboxes import Sandboxes
+from onebaton.upgrade.trials.sandbox.settings import DIRECTORY, NEW, OLD
+from onebaton.upgrade.trials.trial import UNTRIED, try_workloads
 
 pytestmark = pytest.mark.integration
 

@@ -10,8 +10,8 @@ from tests.fakes.reporter import ListReporter
 from tests.kvm.lab import kvm_lab
 
 from onebaton.context.context import Context
-from onebaton.options import Options
-from onebaton.workflows.target.target import Target
+from onebaton.core.options import Options
+from onebaton.usecases.shared.target.target import Target
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(3600)]
 

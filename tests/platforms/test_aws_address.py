@@ -12,8 +12,8 @@ import pytest
 from tests.integration.ec2_cloud import Cloud, cloud
 from tests.integration.metadata import metadata_service
 
-from onebaton.node.oned_conf import AWS_COMMAND
-from onebaton.templates import part
+from onebaton.core.templates import part
+from onebaton.machines.node.oned_conf import AWS_COMMAND
 
 pytestmark = pytest.mark.integration
 

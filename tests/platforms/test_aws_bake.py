@@ -14,8 +14,8 @@ from tests.integration.ec2_cloud import REGION, Cloud, cloud, keys_of
 from tests.integration.ec2_machines import SUBNET, USER, Machines, machines
 
 from onebaton import main
-from onebaton.config.starter import interface_of
-from onebaton.errors import Status
+from onebaton.core.config.starter import interface_of
+from onebaton.core.errors import Status
 
 pytestmark = pytest.mark.integration
 

@@ -13,12 +13,12 @@ import pytest
 from tests.contract.aws_lab import KEY, NETWORK, SUBNETS, AwsLab, aws_lab
 from tests.integration.ec2_cloud import REGION
 
-from onebaton.clone.clone import Clone
 from onebaton.context.context import Context
-from onebaton.errors import RefusedError
-from onebaton.model.node import NodeSpec
-from onebaton.options import Options
-from onebaton.ports import Platform
+from onebaton.core.errors import RefusedError
+from onebaton.core.model.node import NodeSpec
+from onebaton.core.options import Options
+from onebaton.core.ports import Platform
+from onebaton.maintenance.clone.clone import Clone
 from onebaton.usecases.cloning import write_config
 
 pytestmark = pytest.mark.integration

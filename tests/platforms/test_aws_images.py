@@ -16,16 +16,16 @@ from tests.integration.ec2_cloud import REGION, Cloud, cloud, keys_of
 from tests.integration.podman_lab import tiny_root
 
 from onebaton import main
-from onebaton.config.aws import AwsConfig
-from onebaton.errors import ConfigError, RefusedError, Status, UnavailableError
-from onebaton.image.catalogue import Catalogue
-from onebaton.image.recipe import Recipe
-from onebaton.model.image import Image, Schema
-from onebaton.platform.aws.changes import Ec2Changes
-from onebaton.platform.aws.images import REMOVED_WITH, AwsBuild, AwsImages
-from onebaton.platform.podman.images import Podman
-from onebaton.state import aws_session
-from onebaton.state.store import DirectoryStore
+from onebaton.core.config.aws import AwsConfig
+from onebaton.core.errors import ConfigError, RefusedError, Status, UnavailableError
+from onebaton.core.model.image import Image, Schema
+from onebaton.core.state import aws_session
+from onebaton.core.state.store import DirectoryStore
+from onebaton.machines.image.catalogue import Catalogue
+from onebaton.machines.image.recipe import Recipe
+from onebaton.machines.platform.aws.changes import Ec2Changes
+from onebaton.machines.platform.aws.images import REMOVED_WITH, AwsBuild, AwsImages
+from onebaton.machines.platform.podman.images import Podman
 
 pytestmark = pytest.mark.integration
 

@@ -12,8 +12,14 @@ from tests.contract.aws_lab import BOUNDARY, HOST_KEY, STATE, SUBNETS, AwsLab, a
 from tests.contract.objectstore import BUCKET
 from tests.integration.aws_calls import action_of
 
-from onebaton.errors import ConfigError, DeadlineError, LockedError, RefusedError, UnavailableError
-from onebaton.model.node import NodeState
+from onebaton.core.errors import (
+    ConfigError,
+    DeadlineError,
+    LockedError,
+    RefusedError,
+    UnavailableError,
+)
+from onebaton.core.model.node import NodeState
 
 pytestmark = pytest.mark.integration
 

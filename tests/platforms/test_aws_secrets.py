@@ -11,13 +11,13 @@ from tests.contract import objectstore
 from tests.contract.objectstore import ACCESS_KEY, SECRET_KEY, App, ObjectStore, for_ever, hangs
 from tests.fakes.reporter import ListReporter
 
-from onebaton.config.schema import SecretsConfig
-from onebaton.config.types import SecretSource
-from onebaton.errors import ConfigError, DeadlineError, OnebatonError, UnavailableError
-from onebaton.model.secret import Secret
-from onebaton.state import aws_session
-from onebaton.state.aws_session import RetryPolicy
-from onebaton.state.secrets import resolve
+from onebaton.core.config.schema import SecretsConfig
+from onebaton.core.config.types import SecretSource
+from onebaton.core.errors import ConfigError, DeadlineError, OnebatonError, UnavailableError
+from onebaton.core.model.secret import Secret
+from onebaton.core.state import aws_session
+from onebaton.core.state.aws_session import RetryPolicy
+from onebaton.core.state.secrets import resolve
 
 pytestmark = pytest.mark.contract
 

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 from tests.contract.aws_lab import AwsLab, ec2_lab
 
-from onebaton.errors import ConfigError, RefusedError
-from onebaton.platform.aws.adapter import AwsPlatform
-from onebaton.shell import script
+from onebaton.core.errors import ConfigError, RefusedError
+from onebaton.core.shell import script
+from onebaton.machines.platform.aws.adapter import AwsPlatform
 
 pytestmark = pytest.mark.integration
 
@@ -128,7 +128,7 @@ trap 'ip -o -4 address show ens5; cat /etc/systemd/system/*.service || true' EXI
 @pytest.mark.parametrize("cidr", [f"{VIP}/24", "203.0.113.10/32"])
 @pytest.mark.parametrize("is_routed", [False, True])
 def test_the_machine_accepts_a_routed_address_without_a_probe(cidr: str, is_routed: bool):
-    text = script("cutover/nodes/assign_vips.sh", cidrs=cidr, is_routed=int(is_routed))
+    text = script("upgrade/cutover/nodes/assign_vips.sh", cidrs=cidr, is_routed=int(is_routed))
     argv = ["unshare", "--net", "--mount", "bash", "-euo", "pipefail", "-c", MACHINE + text]
     done = subprocess.run(argv, capture_output=True, text=True, timeout=60, check=False)
     assert done.returncode == (0 if is_routed else 80), done.stderr

@@ -11,10 +11,10 @@ from tests.fakes.clock import VirtualClock
 from tests.fakes.remote_shell import LocalShell
 from tests.integration.ec2_lag import EMPTY, Lag
 
-from onebaton.errors import DeadlineError, StepFailedError, UnavailableError
-from onebaton.model.image import UNKNOWN_SCHEMA, Image
-from onebaton.platform.aws.changes import PROPAGATION_S
-from onebaton.platform.aws.images import AwsBuild
+from onebaton.core.errors import DeadlineError, StepFailedError, UnavailableError
+from onebaton.core.model.image import UNKNOWN_SCHEMA, Image
+from onebaton.machines.platform.aws.changes import PROPAGATION_S
+from onebaton.machines.platform.aws.images import AwsBuild
 
 pytestmark = pytest.mark.integration
 

@@ -15,18 +15,18 @@ from threading import Thread
 import pytest
 from tests.fakes.reporter import ListReporter
 
-from onebaton.config import schema
-from onebaton.config.podman import PodmanConfig
 from onebaton.context.local import SystemClock
-from onebaton.errors import ConfigError, StepFailedError, UnavailableError
-from onebaton.image.bake import PackerBuilder, bake_image
-from onebaton.image.catalogue import Catalogue, changed_packages
-from onebaton.image.repository import read_index
-from onebaton.image.trial import TrialFailedError
-from onebaton.model.image import Image, Schema
-from onebaton.platform.podman.adapter import PodmanPlatform
-from onebaton.platform.podman.images import Podman, PodmanBuild
-from onebaton.state.store import DirectoryStore
+from onebaton.core.config import schema
+from onebaton.core.config.podman import PodmanConfig
+from onebaton.core.errors import ConfigError, StepFailedError, UnavailableError
+from onebaton.core.model.image import Image, Schema
+from onebaton.core.state.store import DirectoryStore
+from onebaton.machines.image.bake import PackerBuilder, bake_image
+from onebaton.machines.image.catalogue import Catalogue, changed_packages
+from onebaton.machines.image.repository import read_index
+from onebaton.machines.image.trial import TrialFailedError
+from onebaton.machines.platform.podman.adapter import PodmanPlatform
+from onebaton.machines.platform.podman.images import Podman, PodmanBuild
 
 pytestmark = pytest.mark.integration
 
@@ -307,7 +307,9 @@ def test_a_missing_program_is_named_with_its_package(
     monkeypatch: pytest.MonkeyPatch,
     program: str,
 ):
-    monkeypatch.setattr("onebaton.platform.podman.images.REPOSITORY", "localhost/onebaton-none")
+    monkeypatch.setattr(
+        "onebaton.machines.platform.podman.images.REPOSITORY", "localhost/onebaton-none"
+    )
     programs = {"packer", "mmdebstrap", "podman", "runc", "crun", "conmon"} - {program}
     for folder in os.environ["PATH"].split(os.pathsep):
         for name in programs:

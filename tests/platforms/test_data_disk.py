@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from onebaton.templates import part
+from onebaton.core.templates import part
 
 pytestmark = pytest.mark.integration
 

@@ -12,9 +12,9 @@ from tests.contract.kvm_lab import kvm_lab
 from tests.contract.module_lab import module_lab
 from tests.integration.podman_lab import podman_lab
 
-from onebaton.config.podman import PodmanConfig
-from onebaton.errors import RefusedError
-from onebaton.platform.podman.hosts.adapter import HostedPodmanPlatform
+from onebaton.core.config.podman import PodmanConfig
+from onebaton.core.errors import RefusedError
+from onebaton.machines.platform.podman.hosts.adapter import HostedPodmanPlatform
 
 pytestmark = [pytest.mark.contract, pytest.mark.integration]
 

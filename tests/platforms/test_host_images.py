@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from tests.platforms.test_layers import run_in
 
-from onebaton import shell
+from onebaton.core import shell
 
 pytestmark = pytest.mark.integration
 
@@ -32,7 +32,7 @@ class Host:
         return {name for name, id_ in self.ids.items() if id_ in left}
 
     def _run(self, name: str, **values: str) -> None:
-        path = f"platform/podman/hosts/{name}.sh"
+        path = f"machines/platform/podman/hosts/{name}.sh"
         run_in(self.store, shell.script(path, repository=REPOSITORY, **values))
 
 

@@ -11,9 +11,9 @@ import pytest
 from tests.contract.kvm_lab import IMAGES, ONEADMIN, KvmLab, host, kvm_lab
 from tests.contract.module_lab import programs
 
-from onebaton.errors import RefusedError, StepFailedError, UnavailableError
-from onebaton.model.node import NodeState
-from onebaton.platform.kvm.adapter import render_domain
+from onebaton.core.errors import RefusedError, StepFailedError, UnavailableError
+from onebaton.core.model.node import NodeState
+from onebaton.machines.platform.kvm.adapter import render_domain
 
 pytestmark = [pytest.mark.contract, pytest.mark.integration]
 

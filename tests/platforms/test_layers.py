@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from onebaton import shell
-from onebaton.platform.podman.hosts.layers import Delta
+from onebaton.core import shell
+from onebaton.machines.platform.podman.hosts.layers import Delta
 
 pytestmark = pytest.mark.integration
 
@@ -36,7 +36,9 @@ def run_in(store: Path, script: str, stdin: bytes = b"") -> str:
 
 
 def list_layers(store: Path) -> list[list[str]]:
-    lines = run_in(store, shell.script("platform/podman/hosts/list_layers.sh")).splitlines()
+    lines = run_in(
+        store, shell.script("machines/platform/podman/hosts/list_layers.sh")
+    ).splitlines()
     return [line.split() for line in lines]
 
 

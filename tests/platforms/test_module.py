@@ -11,14 +11,19 @@ from tests.contract import terraform_provider
 from tests.contract.module_lab import MODULE, SSH_PORT, ModuleLab, module_lab
 from tests.integration.ec2_cloud import cloud, keys_of
 
-from onebaton.config.starter import write_module
-from onebaton.errors import ConfigError, RefusedError, UnavailableError
-from onebaton.image.catalogue import Catalogue
-from onebaton.model.image import Schema
-from onebaton.model.node import NodeState
-from onebaton.platform.module import CACHE_S, RULES, describe_external_image, parse_machines
-from onebaton.platform.vm import disks
-from onebaton.state.store import DirectoryStore
+from onebaton.core.config.starter import write_module
+from onebaton.core.errors import ConfigError, RefusedError, UnavailableError
+from onebaton.core.model.image import Schema
+from onebaton.core.model.node import NodeState
+from onebaton.core.state.store import DirectoryStore
+from onebaton.machines.image.catalogue import Catalogue
+from onebaton.machines.platform.module import (
+    CACHE_S,
+    RULES,
+    describe_external_image,
+    parse_machines,
+)
+from onebaton.machines.platform.vm import disks
 
 pytestmark = [pytest.mark.contract, pytest.mark.integration]
 ROOT = Path(__file__).parents[2]

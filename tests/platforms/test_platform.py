@@ -16,10 +16,10 @@ from tests.contract.module_lab import module_lab
 from tests.fakes.platform import FakePlatform
 from tests.integration.podman_lab import podman_lab
 
-from onebaton.errors import ConfigError, RefusedError, UnavailableError
-from onebaton.model.image import Image, Schema
-from onebaton.model.node import NodeSpec, NodeState, Preview
-from onebaton.ports import Platform
+from onebaton.core.errors import ConfigError, RefusedError, UnavailableError
+from onebaton.core.model.image import Image, Schema
+from onebaton.core.model.node import NodeSpec, NodeState, Preview
+from onebaton.core.ports import Platform
 
 pytestmark = pytest.mark.contract
 

@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 from tests.platforms.test_bake import baked, bakery, repository  # noqa: F401 - fixtures
 
-from onebaton.config.provisioners import ProvisionerConfig
-from onebaton.errors import StepFailedError
+from onebaton.core.config.provisioners import ProvisionerConfig
+from onebaton.core.errors import StepFailedError
 
 pytestmark = [pytest.mark.integration, pytest.mark.long]
 

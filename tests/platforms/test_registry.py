@@ -7,11 +7,11 @@ from tests.e2e.running import Arguments
 from tests.integration.podman_lab import podman_lab
 from tests.integration.registry import serving
 
-from onebaton.config.registry import RegistryConfig
-from onebaton.config.types import SecretSource
-from onebaton.errors import ConfigError, RefusedError, UnavailableError
-from onebaton.model.secret import Secret
-from onebaton.platform.podman.registry import Registry
+from onebaton.core.config.registry import RegistryConfig
+from onebaton.core.config.types import SecretSource
+from onebaton.core.errors import ConfigError, RefusedError, UnavailableError
+from onebaton.core.model.secret import Secret
+from onebaton.machines.platform.podman.registry import Registry
 
 pytestmark = pytest.mark.integration
 

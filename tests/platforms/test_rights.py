@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from tests.integration.aws_calls import RECORDED
 
-from onebaton.templates import part
+from onebaton.core.templates import part
 
 pytestmark = pytest.mark.integration
 

@@ -3,9 +3,9 @@
 import pytest
 from tests.contract.objectstore import BUCKET
 
-from onebaton.config.schema import S3Config
-from onebaton.errors import UnavailableError, UsageError
-from onebaton.state.s3 import fetch
+from onebaton.core.config.schema import S3Config
+from onebaton.core.errors import UnavailableError, UsageError
+from onebaton.core.state.s3 import fetch
 
 pytestmark = pytest.mark.contract
 

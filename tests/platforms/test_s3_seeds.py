@@ -16,12 +16,12 @@ from tests.contract.objectstore import (
     for_ever,
 )
 
-from onebaton.config.schema import S3Config
-from onebaton.errors import UnavailableError
-from onebaton.node.seeding import seed_s3
-from onebaton.node.seeding.seed_s3 import S3Staging, SignedRequest
-from onebaton.state.aws_session import RetryPolicy, S3Service
-from onebaton.state.s3 import S3Store
+from onebaton.core.config.schema import S3Config
+from onebaton.core.errors import UnavailableError
+from onebaton.core.state.aws_session import RetryPolicy, S3Service
+from onebaton.core.state.s3 import S3Store
+from onebaton.machines.node.seeding import seed_s3
+from onebaton.machines.node.seeding.seed_s3 import S3Staging, SignedRequest
 
 pytestmark = pytest.mark.contract
 

@@ -29,11 +29,11 @@ from tests.contract.objectstore import (
 from tests.fakes.clock import VirtualClock
 from tests.fakes.reporter import ListReporter
 
-from onebaton.config.schema import S3Config
-from onebaton.errors import LockedError, OnebatonError, RefusedError, Status, UnavailableError
-from onebaton.state import lock
-from onebaton.state.aws_session import RetryPolicy
-from onebaton.state.s3 import PROOF, S3Store
+from onebaton.core.config.schema import S3Config
+from onebaton.core.errors import LockedError, OnebatonError, RefusedError, Status, UnavailableError
+from onebaton.core.state import lock
+from onebaton.core.state.aws_session import RetryPolicy
+from onebaton.core.state.s3 import PROOF, S3Store
 
 pytestmark = pytest.mark.contract
 
@@ -218,9 +218,9 @@ def hold(there, *, break_lock=False, reporter=None):
 
 HOLD = """
 import sys, time
-from onebaton.state.s3 import S3Store
-from onebaton.config.schema import S3Config
-from onebaton.state import lock
+from onebaton.core.state.s3 import S3Store
+from onebaton.core.config.schema import S3Config
+from onebaton.core.state import lock
 from onebaton.context.local import SystemClock
 store = S3Store(sys.argv[1], S3Config(endpoint_url=sys.argv[2], region="us-east-1"))
 with lock.held(store, SystemClock(), None, "onebaton rollout"):

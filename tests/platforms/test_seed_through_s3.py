@@ -16,14 +16,14 @@ from tests.e2e.running import Arguments
 from tests.fakes.reporter import ListReporter
 from tests.integration.frontend_lab import ROOT, Lab, front_ends, wait_for
 
-from onebaton.config.schema import S3Config
-from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model.node import SshTarget
-from onebaton.node.database.mariadb import NodeDatabase
-from onebaton.node.raft import parity
-from onebaton.node.seeding import seed_s3
-from onebaton.node.seeding.seed_s3 import S3Staging, SeedInParts
-from onebaton.state.aws_session import S3Service
+from onebaton.core.config.schema import S3Config
+from onebaton.core.errors import RefusedError, StepFailedError
+from onebaton.core.model.node import SshTarget
+from onebaton.core.state.aws_session import S3Service
+from onebaton.machines.node.database.mariadb import NodeDatabase
+from onebaton.machines.node.raft import parity
+from onebaton.machines.node.seeding import seed_s3
+from onebaton.machines.node.seeding.seed_s3 import S3Staging, SeedInParts
 
 pytestmark = pytest.mark.integration
 
@@ -231,11 +231,11 @@ RUN = """
 import sys
 from pathlib import Path
 from tests.fakes.reporter import ListReporter
-from onebaton.node.seeding.seed_s3 import S3Staging, SeedInParts
-from onebaton.node.access.ssh import Ssh
-from onebaton.config.schema import S3Config, SshConfig
-from onebaton.model.node import SshTarget
-from onebaton.state.aws_session import S3Service
+from onebaton.machines.node.seeding.seed_s3 import S3Staging, SeedInParts
+from onebaton.machines.node.access.ssh import Ssh
+from onebaton.core.config.schema import S3Config, SshConfig
+from onebaton.core.model.node import SshTarget
+from onebaton.core.state.aws_session import S3Service
 folder, url, place, size, *machines = sys.argv[1:]
 source, *targets = [SshTarget(*machine.split("=")) for machine in machines]
 known = Path(folder) / "known_hosts"

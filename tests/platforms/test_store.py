@@ -8,10 +8,10 @@ import pytest
 from tests.contract.objectstore import BUCKET, ObjectStore
 from tests.fakes.store import MemoryStore
 
-from onebaton.config.schema import S3Config
-from onebaton.ports import Store
-from onebaton.state.s3 import S3Store
-from onebaton.state.store import DirectoryStore
+from onebaton.core.config.schema import S3Config
+from onebaton.core.ports import Store
+from onebaton.core.state.s3 import S3Store
+from onebaton.core.state.store import DirectoryStore
 
 pytestmark = pytest.mark.contract
 

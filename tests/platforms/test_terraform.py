@@ -14,11 +14,11 @@ import pytest
 from tests.contract import terraform_provider
 from tests.integration.podman_lab import KEY, PodmanLab, podman_lab, tiny_root
 
-from onebaton import process
-from onebaton.errors import LockedError, RefusedError, StepFailedError
-from onebaton.model.node import NodeSpec, NodeState
-from onebaton.platform.terraform import find_executable
-from onebaton.templates import part
+from onebaton.core import process
+from onebaton.core.errors import LockedError, RefusedError, StepFailedError
+from onebaton.core.model.node import NodeSpec, NodeState
+from onebaton.core.templates import part
+from onebaton.machines.platform.terraform import find_executable
 
 pytestmark = pytest.mark.integration
 

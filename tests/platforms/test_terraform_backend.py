@@ -13,10 +13,10 @@ from tests.contract.module_lab import ModuleLab, module_lab
 from tests.contract.objectstore import BUCKET, Fault, ObjectStore, answers, for_ever, plainly
 from tests.platforms.test_foreign_resources import state_of_another_project
 
-from onebaton.config.schema import S3Config
-from onebaton.errors import LockedError, RefusedError, StepFailedError, UnavailableError
-from onebaton.platform.module import ModulePlatform
-from onebaton.platform.terraform import S3Backend
+from onebaton.core.config.schema import S3Config
+from onebaton.core.errors import LockedError, RefusedError, StepFailedError, UnavailableError
+from onebaton.machines.platform.module import ModulePlatform
+from onebaton.machines.platform.terraform import S3Backend
 
 pytestmark = pytest.mark.integration
 

@@ -9,7 +9,7 @@ from tests.real.estate import Estate
 from tests.real.packages import FIRST
 from tests.real.web import list_vms
 
-from onebaton.series.versions import version_key
+from onebaton.core.series.versions import version_key
 
 #: The disk is a copy of an image in the shared datastore. It is empty: the emulated machine stays
 #: in its firmware.

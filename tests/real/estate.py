@@ -10,7 +10,7 @@ from tests.e2e.lab import LEADER, Lab
 from tests.e2e.podman_hosts import list_nodes
 from tests.real.images import SCRIPTS
 
-from onebaton.process import run
+from onebaton.core.process import run
 
 #: The generation of the front-ends that onebaton did not create.
 HAND_BUILT = "hand-built"

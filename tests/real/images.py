@@ -9,7 +9,7 @@ from tests.e2e.lab import ROOT
 from tests.fakes.reporter import ListReporter
 from tests.real.packages import FIRST, FRONT_END_PACKAGES, HYPERVISOR_PACKAGES, KEY, Packages
 
-from onebaton.platform.podman.images import Podman, PodmanBuild
+from onebaton.machines.platform.podman.images import Podman, PodmanBuild
 
 SCRIPTS = Path(__file__).parent / "scripts"
 PODMAN = Podman(ROOT / ".cache" / "podman")

@@ -14,9 +14,9 @@ from pathlib import Path
 import requests
 from tests.e2e.lab import ROOT
 
-from onebaton.config.repository import RepositoryConfig
-from onebaton.errors import OnebatonError
-from onebaton.image.repository import Package, read_index
+from onebaton.core.config.repository import RepositoryConfig
+from onebaton.core.errors import OnebatonError
+from onebaton.machines.image.repository import Package, read_index
 
 #: The zone is built with the first, rolled to the second if it exists, and cut over to the third.
 #: ``SINGLE_FROM`` names an older first release, for ``test_single.py`` alone.

@@ -14,7 +14,7 @@ from tests.real.hand_built import build_single
 from tests.real.packages import LATEST
 from tests.real.zone import Zone
 
-from onebaton import shell
+from onebaton.core import shell
 
 #: Lines of a rollout: while it copies, while the stand-by starts, and in the downtime.
 KILLED_AT = ("seed acceptance", "start the stand-by", "old servers stopped and masked: ")
@@ -31,7 +31,7 @@ def unfolded(text: str) -> str:
 
 def count_triggers(zone: Zone) -> int:
     count = "SELECT COUNT(*) FROM sqlite_master WHERE type = 'trigger'"
-    script = f"{shell.script('node/database/sqlite.sh')}sql -e {shlex.quote(count)}"
+    script = f"{shell.script('machines/node/database/sqlite.sh')}sql -e {shlex.quote(count)}"
     return int(
         zone.estate.sh(zone.estate.addresses(HAND_BUILT)[0], f"bash -c {shlex.quote(script)}")
     )

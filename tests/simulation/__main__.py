@@ -26,7 +26,7 @@ from tests.simulation.playing_rollback import play_rollback
 from tests.simulation.playing_sequences import play_sequence
 from tests.simulation.schedules import drawn
 
-from onebaton.concurrency import parallel
+from onebaton.core.concurrency import parallel
 
 #: Seeds a worker takes at a time.
 CHUNK = 5

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 from tests.fakes.simulated.tool import AtOnce
 
-from onebaton.concurrency import parallel
+from onebaton.core.concurrency import parallel
 
 
 @pytest.fixture(autouse=True, scope="module")

@@ -9,7 +9,7 @@ from tests.fakes.danger import insist
 from tests.fakes.simulated.cluster import SimulatedCluster
 from tests.fakes.simulated.disks import IMAGE, owner_of
 
-from onebaton.localfiles.model import Entry
+from onebaton.zone.localfiles.model import Entry
 
 NAMES = ("0", "1", "2", "3", IMAGE)
 

@@ -13,40 +13,40 @@ from typing import Any
 import typer
 from pydantic import TypeAdapter
 
-from onebaton.backup import backup
-from onebaton.backup.restore import RestoreRecord
-from onebaton.clone.clone import Clone
-from onebaton.clone.scrub import _Rules
-from onebaton.cloud.baseline import Baseline
-from onebaton.config.load import schema as settings_schema
-from onebaton.configuration.overlay.model import Applied
-from onebaton.definition.records import NodeRecord
-from onebaton.errors import Status
-from onebaton.health.doctor import DoctorView
-from onebaton.health.drift import AREAS, DriftView
-from onebaton.hypervisors.record import MaintenanceRecord
-from onebaton.hypervisors.status import HostsView
-from onebaton.image.catalogue import Channel, ImageRow, ImageView, PackageRow, Revocation
-from onebaton.localfiles.model import Owner as FileOwner
-from onebaton.localfiles.model import SetAside
+from onebaton.checks.cloud.baseline import Baseline
+from onebaton.checks.health.doctor import DoctorView
+from onebaton.checks.health.drift import AREAS, DriftView
+from onebaton.core.config.load import schema as settings_schema
+from onebaton.core.errors import Status
+from onebaton.core.model.cutover import CutoverRecord
+from onebaton.core.model.image import Image
+from onebaton.core.model.node import SshTarget
+from onebaton.core.state.journal import Entry
+from onebaton.core.state.lock import Owner
+from onebaton.core.state.zone_lock import LockRecord
+from onebaton.core.views import BackupRow, RehearsalView, ReportView, RollbackView
+from onebaton.machines.definition.records import NodeRecord
+from onebaton.machines.image.catalogue import Channel, ImageRow, ImageView, PackageRow, Revocation
+from onebaton.machines.node_files.overlay.model import Applied
 from onebaton.main import COMMANDS
-from onebaton.model.cutover import CutoverRecord
-from onebaton.model.image import Image
-from onebaton.model.node import SshTarget
-from onebaton.operations.handover.model import KeptDrivers
-from onebaton.operations.record import RecoveryRecord
-from onebaton.planner import PlanView
-from onebaton.report.kept import KeptRow
-from onebaton.report.status import ClonesView, CloneView, StatusView
-from onebaton.review.artefact import Artefact, HostsArtefact
-from onebaton.rollout.desired import Replacement
-from onebaton.rollout.notices import Notice
-from onebaton.rollout.progress import RolloutRecord, SwitchoverRecord
-from onebaton.rollout.staging.progress import Progress
-from onebaton.state.journal import Entry
-from onebaton.state.lock import Owner
-from onebaton.state.zone_lock import LockRecord
-from onebaton.views import BackupRow, RehearsalView, ReportView, RollbackView
+from onebaton.maintenance.backup import backup
+from onebaton.maintenance.backup.restore import RestoreRecord
+from onebaton.maintenance.clone.clone import Clone
+from onebaton.maintenance.clone.scrub import _Rules
+from onebaton.maintenance.hypervisors.record import MaintenanceRecord
+from onebaton.maintenance.hypervisors.status import HostsView
+from onebaton.output.report.kept import KeptRow
+from onebaton.output.report.status import ClonesView, CloneView, StatusView
+from onebaton.output.review.artefact import Artefact, HostsArtefact
+from onebaton.upgrade.operations.handover.model import KeptDrivers
+from onebaton.upgrade.operations.record import RecoveryRecord
+from onebaton.upgrade.planner import PlanView
+from onebaton.upgrade.rollout.desired import Replacement
+from onebaton.upgrade.rollout.notices import Notice
+from onebaton.upgrade.rollout.progress import RolloutRecord, SwitchoverRecord
+from onebaton.upgrade.rollout.stage_control.progress import Progress
+from onebaton.zone.localfiles.model import Owner as FileOwner
+from onebaton.zone.localfiles.model import SetAside
 
 ROOT = Path(__file__).parents[2]
 #: What onebaton only writes.

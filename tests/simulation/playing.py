@@ -17,11 +17,11 @@ from tests.fakes.simulated.single import Single
 from tests.fakes.simulated.tool import Tool, assert_rolled, running_zone
 from tests.simulation.schedules import FLAP_S, Fault, Schedule, draw_start_s
 
-from onebaton.errors import OnebatonError
-from onebaton.model.world import World
-from onebaton.model.zone import majority
-from onebaton.rollout.desired import DesiredState
-from onebaton.zone.observe import Observer
+from onebaton.core.errors import OnebatonError
+from onebaton.core.model.world import World
+from onebaton.core.model.zone import majority
+from onebaton.machines.oned.observe import Observer
+from onebaton.upgrade.rollout.desired import DesiredState
 
 #: How often the tool is run while faults fall, and at most after they were healed.
 RUNS, RUNS_HEALED = 6, 8

@@ -12,7 +12,7 @@ from tests.fakes.simulated.tool import Tool
 from tests.simulation.playing import AGAIN_AFTER_S, RUNS, RUNS_HEALED, Outcome, Play
 from tests.simulation.schedules import POINTS, Schedule, drawn
 
-from onebaton.errors import OnebatonError
+from onebaton.core.errors import OnebatonError
 
 CUTS = (
     *({"to master"}, {"to slave"}, {"from tool"}),

@@ -12,9 +12,9 @@ from tests.fakes.simulated.hosts import SimulatedHosts
 from tests.fakes.simulated.tool import Tool
 from tests.simulation.playing import AGAIN_AFTER_S, RUNS, RUNS_HEALED, Outcome
 
-from onebaton.errors import OnebatonError
-from onebaton.hypervisors.record import Records
-from onebaton.options import HostRequest
+from onebaton.core.errors import OnebatonError
+from onebaton.core.options import HostRequest
+from onebaton.maintenance.hypervisors.record import Records
 
 #: Every so many seeds are played on the hypervisors too.
 EVERY = 10

@@ -19,9 +19,9 @@ from tests.fakes.simulated.divergence import OBJECTS, edit, lose_write, mark, sk
 from tests.fakes.simulated.standby import MARK
 from tests.fakes.simulated.tool import OLD, Tool
 
-from onebaton.errors import OnebatonError
-from onebaton.model.zone import majority
-from onebaton.rollout.observed import choose_source
+from onebaton.core.errors import OnebatonError
+from onebaton.core.model.zone import majority
+from onebaton.upgrade.rollout.observed import choose_source
 
 MAX_COMMANDS = 25
 _ADVICE = re.compile(r"`onebaton ((?:recover|park|unpark|replace|rollout|abort|switchover)[^`]*)`")

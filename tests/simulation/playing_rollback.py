@@ -12,7 +12,7 @@ from tests.fakes.simulated.tool import Tool
 from tests.simulation.playing import AGAIN_AFTER_S, Outcome
 from tests.simulation.schedules import PAUSES_S, Schedule, draw_start_s
 
-from onebaton.errors import OnebatonError
+from onebaton.core.errors import OnebatonError
 
 #: Among how many points, counted over all runs, something goes wrong; a rollback has about 50.
 POINTS, MAX_RUNS = 120, 14

@@ -22,12 +22,12 @@ from tests.fakes.simulated.stages import Staging
 from tests.fakes.simulated.tool import Tool
 from tests.simulation.disk_users import DiskUsers, list_names, name_version
 
-from onebaton.errors import DeadlineError, OnebatonError
-from onebaton.localfiles.notes import FileNotes
-from onebaton.model.cutover import CutoverState
-from onebaton.model.facts import ConfigChange
-from onebaton.model.losses import AcceptedLosses
-from onebaton.model.node import SshTarget
+from onebaton.core.errors import DeadlineError, OnebatonError
+from onebaton.core.model.cutover import CutoverState
+from onebaton.core.model.facts import ConfigChange
+from onebaton.core.model.losses import AcceptedLosses
+from onebaton.core.model.node import SshTarget
+from onebaton.zone.localfiles.notes import FileNotes
 
 COMMANDS = 8
 FAULTS = ("kill", "kill", "interrupt", "failing calls", "lost copies", "lost leader", "lost leader")

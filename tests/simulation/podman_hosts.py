@@ -8,9 +8,9 @@ from pathlib import Path
 
 from tests.fakes.simulated.commands import Commands
 
-from onebaton.model.hosts import Placement
-from onebaton.platform.terraform import find_executable
-from onebaton.templates import part
+from onebaton.core.model.hosts import Placement
+from onebaton.core.templates import part
+from onebaton.machines.platform.terraform import find_executable
 
 SETTINGS = """\
   kind: podman

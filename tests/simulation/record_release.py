@@ -27,7 +27,7 @@ from tests.simulation.podman_hosts import run_module, use_podman_hosts
 from tests.simulation.test_plans import rehearse
 
 from onebaton import main
-from onebaton.cloud.baseline import Baseline
+from onebaton.checks.cloud.baseline import Baseline
 
 
 @pytest.fixture

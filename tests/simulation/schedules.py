@@ -4,7 +4,7 @@ import random
 from dataclasses import dataclass
 from typing import Literal
 
-from onebaton.rollout.desired import Strategy
+from onebaton.upgrade.rollout.desired import Strategy
 
 Kind = Literal[
     "messages lost",

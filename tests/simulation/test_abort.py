@@ -9,8 +9,8 @@ from tests.fakes.simulated import cutover
 from tests.fakes.simulated.cluster import TRAFFIC, SimulatedCluster, let_die, nobody_looks
 from tests.fakes.simulated.tool import Tool, running_zone
 
-from onebaton.errors import OnebatonError
-from onebaton.rollout.desired import DesiredState
+from onebaton.core.errors import OnebatonError
+from onebaton.upgrade.rollout.desired import DesiredState
 
 
 def assert_old(cluster: SimulatedCluster, goal: DesiredState) -> None:

@@ -9,16 +9,16 @@ from tests.fakes.simulated.cluster import SimulatedCluster
 from tests.fakes.simulated.machines import FakeDatabase
 from tests.fakes.simulated.tool import OLD, Tool
 
-from onebaton.clone.clone import CloneBuilder, identity_of
-from onebaton.clone.isolation import Place
-from onebaton.clone.scrub import Production
-from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model.image import Schema
-from onebaton.model.node import SshTarget
-from onebaton.model.secret import Secret
-from onebaton.node.seeding.seed_pipes import Dump, DumpFile
-from onebaton.rollout.desired import DesiredState
-from onebaton.rollout.steps.step import Stopwatch
+from onebaton.core.errors import RefusedError, StepFailedError
+from onebaton.core.model.image import Schema
+from onebaton.core.model.node import SshTarget
+from onebaton.core.model.secret import Secret
+from onebaton.machines.node.seeding.seed_pipes import Dump, DumpFile
+from onebaton.maintenance.clone.clone import CloneBuilder, identity_of
+from onebaton.maintenance.clone.isolation import Place
+from onebaton.maintenance.clone.scrub import Production
+from onebaton.upgrade.rollout.desired import DesiredState
+from onebaton.upgrade.rollout.steps.step import Stopwatch
 
 PRODUCTION = ("192.0.2.11", "192.0.2.12")
 HYPERVISOR = "192.0.2.50"

@@ -8,12 +8,12 @@ from tests.fakes.simulated.commands import Commands, commands, simulate
 from tests.fakes.simulated.cutover import NEXT
 from tests.fakes.simulated.tool import running_zone
 
-from onebaton.clone.clone import CONFIG_FILE, Clone, noted
-from onebaton.config.load import load
 from onebaton.context.context import Context
-from onebaton.errors import RefusedError
-from onebaton.model.node import ClonePhase
-from onebaton.options import Options
+from onebaton.core.config.load import load
+from onebaton.core.errors import RefusedError
+from onebaton.core.model.node import ClonePhase
+from onebaton.core.options import Options
+from onebaton.maintenance.clone.clone import CONFIG_FILE, Clone, noted
 from onebaton.usecases import clones, cloning, rehearse
 
 PLANNED = "the clone would be built now"

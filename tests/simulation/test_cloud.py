@@ -14,15 +14,15 @@ from tests.fakes.simulated.cutover import zone as zone_to_cut
 from tests.fakes.simulated.tool import Tool, assert_rolled, running_zone
 from tests.fakes.store import MemoryStore
 
-from onebaton.adoption.item import Item
-from onebaton.cloud.baseline import Baseline, baselines
-from onebaton.cloud.checks import make_failure
-from onebaton.cloud.guard import Findings
+from onebaton.checks.cloud.baseline import Baseline, baselines
+from onebaton.checks.cloud.checks import make_failure
+from onebaton.checks.cloud.guard import Findings
+from onebaton.core.model.facts import ConfigChange
+from onebaton.core.model.world import World
+from onebaton.core.views import GapRow
 from onebaton.main import main
-from onebaton.model.facts import ConfigChange
-from onebaton.model.world import World
-from onebaton.report import kept
-from onebaton.views import GapRow
+from onebaton.output.report import kept
+from onebaton.upgrade.adoption.item import Item
 
 NO_LOGIN = Findings((make_failure("hypervisor:kvm1", "z-b1", "Could not resolve hostname"),))
 NO_PORT = Findings((make_failure("port:443", "z-b1", "nothing listens"),))

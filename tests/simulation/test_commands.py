@@ -22,13 +22,13 @@ from tests.fakes.simulated.tool import NEW, OLD, Tool, assert_rolled, running_zo
 from tests.fakes.store import MemoryStore
 from tests.fakes.terminal import Terminal
 
-from onebaton.errors import StepFailedError
-from onebaton.health.drift import Drift, DriftView
-from onebaton.image.catalogue import Catalogue
+from onebaton.checks.health.drift import Drift, DriftView
+from onebaton.core.errors import StepFailedError
+from onebaton.core.model.finding import Finding
+from onebaton.core.model.zone import Hypervisor
+from onebaton.machines.image.catalogue import Catalogue
 from onebaton.main import main
-from onebaton.model.finding import Finding
-from onebaton.model.zone import Hypervisor
-from onebaton.report import console
+from onebaton.output.report import console
 
 
 @pytest.fixture
@@ -584,8 +584,10 @@ def test_a_cluster_is_destroyed_once_somebody_agreed(tmp_path, store, monkeypatc
 def test_drift_ends_with_its_own_status(tmp_path, monkeypatch, capsys, *, rows, status):
     row = Drift("vip", "10.0.0.100/24", "on n1", "on n2", "Take it off.")
     view = DriftView("lab", "6.10.5", 1.0, (row,) * rows, ("unfinished",))
-    monkeypatch.setattr("onebaton.health.drift.collect_drift_inputs", lambda sight, *_: sight)
-    monkeypatch.setattr("onebaton.health.drift.drift_view", lambda *_: view)
+    monkeypatch.setattr(
+        "onebaton.checks.health.drift.collect_drift_inputs", lambda sight, *_: sight
+    )
+    monkeypatch.setattr("onebaton.checks.health.drift.drift_view", lambda *_: view)
     with wired(running_zone(desired(3)), MemoryStore()):
         assert main(["drift", "--json", "-c", str(make_folder(tmp_path / "z"))]) == status
     shown = json.loads(capsys.readouterr().out)

@@ -10,7 +10,7 @@ from tests.fakes.simulated.cutover import NEXT
 from tests.fakes.simulated.migrations import FakeMigrations, FakeMigrator
 from tests.fakes.simulated.tool import running_zone
 
-from onebaton.views import EffectRow, WorkloadsView
+from onebaton.core.views import EffectRow, WorkloadsView
 
 SECTIONS = ["What changes", "Effect on users", "Evidence", "Does a revert undo it?"]
 UNSAVED = "cluster.lock in this commit does not name the image"

@@ -7,12 +7,12 @@ from tests.fakes.desired import desired, image
 from tests.fakes.simulated.commands import Commands, commands
 from tests.fakes.simulated.tool import running_zone
 
-from onebaton.image.catalogue import Catalogue
+from onebaton.core.model.image import short_name
+from onebaton.core.state.store import DirectoryStore
+from onebaton.core.views import ReportView
+from onebaton.machines.image.catalogue import Catalogue
 from onebaton.main import main
-from onebaton.model.image import short_name
-from onebaton.report.kept import keep
-from onebaton.state.store import DirectoryStore
-from onebaton.views import ReportView
+from onebaton.output.report.kept import keep
 
 RUN = "20261122T160000-rollout"
 BAKED = "localhost/onebaton:6.10.5-20261122150000-0123456789ab-9f3a"

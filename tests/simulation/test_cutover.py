@@ -28,12 +28,12 @@ from tests.fakes.simulated.machines import can_win
 from tests.fakes.simulated.raft import ONEADMIN, SETTINGS, USERS
 from tests.fakes.simulated.tool import Tool
 
-from onebaton.errors import LockedError, OnebatonError
-from onebaton.model.former_formats import MethodName
-from onebaton.model.image import Schema
-from onebaton.model.zone import RaftState, RaftStatus
-from onebaton.rollout.desired import DesiredState
-from onebaton.rollout.steps.step import Step
+from onebaton.core.errors import LockedError, OnebatonError
+from onebaton.core.model.former_formats import MethodName
+from onebaton.core.model.image import Schema
+from onebaton.core.model.zone import RaftState, RaftStatus
+from onebaton.upgrade.rollout.desired import DesiredState
+from onebaton.upgrade.rollout.steps.step import Step
 
 #: How long a cut-over may take, and what an old or new server needs to start and to lead.
 MAX_OUTAGE_S, START_S = 40, 35

@@ -14,8 +14,8 @@ from tests.fakes.simulated.cluster import nobody_looks
 from tests.fakes.simulated.commands import Commands, commands, die
 from tests.fakes.simulated.tool import NEW, Tool, assert_rolled, running_zone
 
-from onebaton.config.load import load
-from onebaton.image.inputs import list_inputs
+from onebaton.core.config.load import load
+from onebaton.machines.image.inputs import list_inputs
 
 PODMAN, MORE_MEMORY = "kind: podman", "kind: podman\n  memory_mib: 8192"
 LATER = "2099-01-01T00:00:00Z"

@@ -14,9 +14,9 @@ from tests.fakes.simulated.divergence import OBJECTS, edit, lose_write, mark, sk
 from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
 
 from onebaton.context.context import Context
-from onebaton.divergence.model import COUNTS
-from onebaton.errors import OnebatonError, RefusedError, StepFailedError, UnavailableError
-from onebaton.rollout.observed import choose_source
+from onebaton.core.errors import OnebatonError, RefusedError, StepFailedError, UnavailableError
+from onebaton.upgrade.rollout.observed import choose_source
+from onebaton.zone.divergence.model import COUNTS
 
 SAME, NEW = desired(3, of=OLD), desired(3)
 FOLLOWER, LEADER, OTHER = ALL = ("z-a1", "z-a2", "z-a3")

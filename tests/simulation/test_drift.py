@@ -7,10 +7,10 @@ from tests.fakes.hypervisors import software, survey_of
 from tests.fakes.simulated.cluster import SimulatedCluster, let_die
 from tests.fakes.simulated.tool import OLD, Tool, running_zone
 
-from onebaton.health.drift import DriftInputs, DriftView, collect_drift_inputs, drift_view
-from onebaton.model.zone import RaftState
-from onebaton.rollout.desired import DesiredState
-from onebaton.rollout.progress import PendingChanges, goal_of
+from onebaton.checks.health.drift import DriftInputs, DriftView, collect_drift_inputs, drift_view
+from onebaton.core.model.zone import RaftState
+from onebaton.upgrade.rollout.desired import DesiredState
+from onebaton.upgrade.rollout.progress import PendingChanges, goal_of
 
 REST, GOAL = desired(3, of=OLD), desired(3)
 

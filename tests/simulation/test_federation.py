@@ -22,11 +22,11 @@ from tests.fakes.simulated.single import Single
 from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
 from tests.simulation.playing_federation import play_federated
 
-from onebaton.cloud.checks import CloudError
-from onebaton.errors import DeadlineError, StepFailedError, ZoneRefusal
-from onebaton.model.finding import BlockedError
-from onebaton.model.losses import AcceptedLosses
-from onebaton.views import TableRow
+from onebaton.checks.cloud.checks import CloudError
+from onebaton.core.errors import DeadlineError, StepFailedError, ZoneRefusal
+from onebaton.core.model.finding import BlockedError
+from onebaton.core.model.losses import AcceptedLosses
+from onebaton.core.views import TableRow
 
 ROLL, CUT = desired(3), cutover.goal_of()
 both_roles = pytest.mark.parametrize("role", OTHER_ZONES)

@@ -8,14 +8,14 @@ from tests.fakes.desired import desired
 from tests.fakes.simulated.faults import TOOL, StormyCluster
 from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
 
-from onebaton.errors import OnebatonError, UnavailableError
-from onebaton.model.world import Health
-from onebaton.rollout.runner import UnexaminedError
-from onebaton.rollout.steps.join import Join
-from onebaton.rollout.steps.provision import Seed
-from onebaton.rollout.steps.step import MAX_REPEATS
-from onebaton.workflows.observation import observe
-from onebaton.zone.settle import SILENCE_S
+from onebaton.core.errors import OnebatonError, UnavailableError
+from onebaton.core.model.world import Health
+from onebaton.machines.oned.settle import SILENCE_S
+from onebaton.upgrade.rollout.runner import UnexaminedError
+from onebaton.upgrade.rollout.steps.join import Join
+from onebaton.upgrade.rollout.steps.provision import Seed
+from onebaton.upgrade.rollout.steps.step import MAX_REPEATS
+from onebaton.usecases.shared.observation import observe
 
 GOAL = desired(3)
 
@@ -118,7 +118,9 @@ def test_a_step_that_loses_its_connection_is_repeated(monkeypatch, method) -> No
 
     if method == "verify":
         # A wait retries by itself; recording the known servers does not.
-        monkeypatch.setattr("onebaton.rollout.steps.join.wait_write_through", lambda *_: None)
+        monkeypatch.setattr(
+            "onebaton.upgrade.rollout.steps.join.wait_write_through", lambda *_: None
+        )
     monkeypatch.setattr(Join, method, flap)
     Tool(cluster, GOAL).roll()
     assert calls == ["z-b1", "z-b1", "z-b2", "z-b3"]

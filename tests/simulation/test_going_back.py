@@ -15,14 +15,14 @@ from tests.fakes.simulated.reversal import UNSUPPORTED
 from tests.fakes.simulated.single import Single
 from tests.fakes.simulated.tool import NEW, OLD, Tool, assert_rolled, running_zone
 
-from onebaton.cloud.baseline import Baseline, baselines
-from onebaton.cloud.checks import make_failure
-from onebaton.cloud.guard import Findings
-from onebaton.cloud.removed import Origins, Unit
-from onebaton.config.load import load
-from onebaton.image.inputs import list_inputs
-from onebaton.model.image import Schema
-from onebaton.model.zone import Hypervisor
+from onebaton.checks.cloud.baseline import Baseline, baselines
+from onebaton.checks.cloud.checks import make_failure
+from onebaton.checks.cloud.guard import Findings
+from onebaton.checks.cloud.removed import Origins, Unit
+from onebaton.core.config.load import load
+from onebaton.core.model.image import Schema
+from onebaton.core.model.zone import Hypervisor
+from onebaton.machines.image.inputs import list_inputs
 
 each_strategy = pytest.mark.parametrize("strategy", ["surge", "one-by-one", "swap"])
 NO_VM = Findings((make_failure("canary:small", "z-b1", "it does not boot"),))

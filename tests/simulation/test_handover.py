@@ -15,9 +15,9 @@ from tests.fakes.simulated.operations import STATES
 from tests.fakes.simulated.tool import running_zone
 from tests.simulation.test_operations import CHANGES, begin_at, each_change, make_tool, recovered
 
-from onebaton.errors import DeadlineError, RefusedError, StepFailedError
-from onebaton.notes import open_notes
-from onebaton.operations.handover.driver_results import StillRunningError
+from onebaton.context.notes import open_notes
+from onebaton.core.errors import DeadlineError, RefusedError, StepFailedError
+from onebaton.upgrade.operations.handover.driver_results import StillRunningError
 
 HOURS, STILL_RUNNING = 7200.0, 75
 each_command = pytest.mark.parametrize(

@@ -13,8 +13,8 @@ from tests.fakes.simulated.commands import Commands, commands, simulate
 from tests.fakes.simulated.hosts import SimulatedHosts
 from tests.fakes.simulated.tool import running_zone
 
-from onebaton.hypervisors.model import Inspection
-from onebaton.model.zone import Hypervisor
+from onebaton.core.model.zone import Hypervisor
+from onebaton.maintenance.hypervisors.model import Inspection
 
 PLAN, UPGRADE = "hypervisors plan", "hypervisors upgrade"
 ALERT = "1 hypervisor cannot run the drivers of 6.10.5"

@@ -13,18 +13,18 @@ from tests.fakes.simulated.hosts import SimulatedHosts
 from tests.fakes.simulated.tool import Tool
 from tests.simulation.playing_hosts import play_hosts
 
-from onebaton.cloud.checks import make_failure
-from onebaton.cloud.guard import Findings
-from onebaton.config.schema import StagesConfig
-from onebaton.cutover.duration import CHECKS_S, TYPICAL_S, UPGRADE
-from onebaton.errors import RefusedError, StepFailedError
-from onebaton.hypervisors.model import Inspection
-from onebaton.hypervisors.record import Records
-from onebaton.model.finding import BlockedError
-from onebaton.options import HostRequest
+from onebaton.checks.cloud.checks import make_failure
+from onebaton.checks.cloud.guard import Findings
+from onebaton.core.config.schema import StagesConfig
+from onebaton.core.errors import RefusedError, StepFailedError
+from onebaton.core.model.finding import BlockedError
+from onebaton.core.options import HostRequest
+from onebaton.core.views import PartRow
+from onebaton.maintenance.hypervisors.model import Inspection
+from onebaton.maintenance.hypervisors.record import Records
+from onebaton.upgrade.cutover.duration import CHECKS_S, TYPICAL_S, UPGRADE
 from onebaton.usecases.rollback_check import check_rollback
-from onebaton.views import PartRow
-from onebaton.workflows.planning.plan import show_plan
+from onebaton.usecases.shared.planning.plan import show_plan
 
 OLD, NEW = "6.10.0", "7.4.0"
 DRAIN, REBOOT = HostRequest(drain=True), HostRequest(reboot=True)

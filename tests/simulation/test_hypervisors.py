@@ -10,9 +10,9 @@ from tests.fakes.hypervisors import software, survey_of
 from tests.fakes.simulated.commands import Commands, commands, simulate
 from tests.fakes.simulated.tool import assert_rolled, running_zone
 
-from onebaton.errors import UnavailableError
-from onebaton.model.survey import CloudSurvey, DriverUser
-from onebaton.workflows.observation import survey_cloud
+from onebaton.core.errors import UnavailableError
+from onebaton.core.model.survey import CloudSurvey, DriverUser
+from onebaton.usecases.shared.observation import survey_cloud
 
 
 @pytest.fixture

@@ -6,7 +6,7 @@ from tests.fakes.simulated.commands import commands, die, simulate
 from tests.fakes.simulated.tool import running_zone
 from tests.fakes.simulated.upkeep import SimulatedJobs
 
-from onebaton.errors import UnavailableError
+from onebaton.core.errors import UnavailableError
 
 OLD, NEW = ({f"z-{slot}{number}" for number in (1, 2, 3)} for slot in "ab")
 

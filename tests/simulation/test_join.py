@@ -9,10 +9,10 @@ from tests.fakes.simulated.raft import endpoint
 from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
 
 import onebaton
-from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model.zone import RaftState
-from onebaton.node.service.service import ADMIT_AFTER_S
-from onebaton.rollout.desired import DesiredState
+from onebaton.core.errors import RefusedError, StepFailedError
+from onebaton.core.model.zone import RaftState
+from onebaton.machines.node.service.service import ADMIT_AFTER_S
+from onebaton.upgrade.rollout.desired import DesiredState
 
 #: All new servers run now, and none is listed.
 STARTED = "after start_waiting z-b3"

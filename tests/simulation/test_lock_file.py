@@ -13,7 +13,7 @@ from tests.fakes.simulated.cluster import TRAFFIC
 from tests.fakes.simulated.commands import Commands, commands
 from tests.fakes.simulated.tool import running_zone
 
-from onebaton.rollout.steps.hand_over import OtherLeaderError
+from onebaton.upgrade.rollout.steps.hand_over import OtherLeaderError
 from onebaton.usecases import rollout
 
 Tree = dict[Path, bytes]

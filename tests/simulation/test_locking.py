@@ -19,11 +19,11 @@ from tests.simulation.record_release import rehearse
 from tests.simulation.test_handover import HOURS, require_handed_over
 from tests.simulation.test_operations import CHANGES, begin_at
 
-from onebaton.errors import Status, StepFailedError
-from onebaton.rollout.steps.files import FileHandOver
-from onebaton.state.journal import Journal
-from onebaton.state.lock import YOUNG_S, this_process
-from onebaton.state.zone_lock import TRUSTED_S, LockRecord, read_owners
+from onebaton.core.errors import Status, StepFailedError
+from onebaton.core.state.journal import Journal
+from onebaton.core.state.lock import YOUNG_S, this_process
+from onebaton.core.state.zone_lock import TRUSTED_S, LockRecord, read_owners
+from onebaton.upgrade.rollout.steps.files import FileHandOver
 
 each_origin = pytest.mark.parametrize("own", [True, False], ids=["nodes", "adopted"])
 
@@ -176,7 +176,9 @@ def test_a_state_that_became_outdated_at_the_prompt_is_not_used(site: Site, monk
 
 @pytest.mark.parametrize("own", [False])
 def test_a_zone_that_answers_late_is_locked_when_it_is_observed(site: Site, monkeypatch):
-    monkeypatch.setattr("onebaton.workflows.change.locking._find_machines", lambda _context: [])
+    monkeypatch.setattr(
+        "onebaton.usecases.shared.change.locking._find_machines", lambda _context: []
+    )
     let_happen(
         site.cluster, "before create z-a1", lambda: site.require_locked_out(site.second, "rollout")
     )

@@ -12,9 +12,9 @@ from tests.fakes.simulated.cluster import let_die
 from tests.fakes.simulated.faults import TOOL, StormyCluster
 from tests.fakes.simulated.tool import Tool, assert_rolled, running_zone
 
-from onebaton.errors import RefusedError, UsageError
-from onebaton.rollout.desired import DesiredState
-from onebaton.rollout.steps.step import Step
+from onebaton.core.errors import RefusedError, UsageError
+from onebaton.upgrade.rollout.desired import DesiredState
+from onebaton.upgrade.rollout.steps.step import Step
 
 
 def half_rolled(goal: DesiredState, *, own: bool = True) -> StormyCluster:

@@ -16,14 +16,14 @@ from tests.simulation.disk_users import digest_of, name_version
 from tests.simulation.playing_sequences import FAULTS, Sequence, play_sequence
 
 from onebaton.context.context import Context
-from onebaton.errors import DeadlineError, LockedError, RefusedError, UnavailableError
-from onebaton.localfiles.mover import Mover
-from onebaton.localfiles.removal import RemovalGuard
-from onebaton.localfiles.usage import Usage
-from onebaton.model.facts import ConfigChange
-from onebaton.rollout.steps.files import FileHandOver
+from onebaton.core.errors import DeadlineError, LockedError, RefusedError, UnavailableError
+from onebaton.core.model.facts import ConfigChange
+from onebaton.core.util.oned_syntax import ConfigSyntaxError
+from onebaton.upgrade.rollout.steps.files import FileHandOver
 from onebaton.usecases import destroy
-from onebaton.util.oned_syntax import ConfigSyntaxError
+from onebaton.zone.localfiles.mover import Mover
+from onebaton.zone.localfiles.removal import RemovalGuard
+from onebaton.zone.localfiles.usage import Usage
 
 
 @pytest.fixture

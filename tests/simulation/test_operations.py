@@ -14,8 +14,8 @@ from tests.fakes.simulated.drivers import UNKNOWN_DRIVERS
 from tests.fakes.simulated.operations import RECOVERABLE
 from tests.fakes.simulated.tool import Tool, running_zone
 
-from onebaton.errors import RefusedError, StepFailedError, UnavailableError
-from onebaton.operations.recovery import StrandedError
+from onebaton.core.errors import RefusedError, StepFailedError, UnavailableError
+from onebaton.upgrade.operations.recovery import StrandedError
 
 FAILING = ("disk-attach", "snapshot")
 CHANGES = {"roll": "before cut_off_leader z-a1", "cut-over": "before freeze"}

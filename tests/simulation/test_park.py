@@ -8,8 +8,8 @@ from tests.fakes.desired import desired
 from tests.fakes.simulated.cluster import TRAFFIC, SimulatedCluster, let_die
 from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
 
-from onebaton.errors import OnebatonError
-from onebaton.model.world import Health
+from onebaton.core.errors import OnebatonError
+from onebaton.core.model.world import Health
 
 GOAL = desired(3, of=OLD)
 

@@ -18,9 +18,9 @@ from tests.simulation.test_day_two import write_oned_conf
 from tests.simulation.test_rollback_cloud import lack_hook
 from tests.simulation.test_workloads import ACCEPTED, BROKEN, FakeTrials
 
-from onebaton.cloud.checks import make_failure
-from onebaton.cloud.guard import Findings
-from onebaton.model.finding import Finding
+from onebaton.checks.cloud.checks import make_failure
+from onebaton.checks.cloud.guard import Findings
+from onebaton.core.model.finding import Finding
 
 
 @dataclass

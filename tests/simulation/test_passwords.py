@@ -12,8 +12,8 @@ from tests.fakes.simulated.cutover import NEXT
 from tests.fakes.simulated.tool import running_zone
 from tests.simulation.test_plans import rehearse
 
-from onebaton.model.secret import Secret
-from onebaton.passwords.model import Account, Login, digest_of
+from onebaton.core.model.secret import Secret
+from onebaton.maintenance.passwords.model import Account, Login, digest_of
 
 OLD, NEW = Secret(PASSWORD), Secret("the-new-password")
 HOSTS = {f"z-a{number}": f"10.0.0.{10 + number}" for number in (1, 2, 3)}

@@ -21,9 +21,9 @@ from tests.fakes.simulated.cutover import NEXT, assert_served_by_the_new, goal_o
 from tests.fakes.simulated.tool import NEW, OLD, assert_rolled, running_zone
 
 from onebaton import __version__
-from onebaton.model.node import SshTarget
-from onebaton.rehearsal.rehearse import key_of, save_rehearsal
-from onebaton.views import RehearsalView, TableRow
+from onebaton.core.model.node import SshTarget
+from onebaton.core.views import RehearsalView, TableRow
+from onebaton.upgrade.rehearsal.rehearse import key_of, save_rehearsal
 
 #: Plans may be begun with for a minute.
 SHORT_LIVED = "plans:\n  max_age_hours: 0.0166\nrollout:\n"

@@ -6,10 +6,10 @@ from tests.fakes.simulated.cluster import VIP, SimulatedCluster, let_die, let_ha
 from tests.fakes.simulated.cutover import METHODS, assert_served_by_the_new, go_on, goal_of, zone
 from tests.fakes.simulated.tool import Tool
 
-from onebaton.errors import RefusedError, StepFailedError, UnavailableError
-from onebaton.model.zone import Vip
-from onebaton.report.status import status_view
-from onebaton.rollout.desired import DesiredState
+from onebaton.core.errors import RefusedError, StepFailedError, UnavailableError
+from onebaton.core.model.zone import Vip
+from onebaton.output.report.status import status_view
+from onebaton.upgrade.rollout.desired import DesiredState
 
 LISTED = "after add_server z-b2"
 FAULTS = {

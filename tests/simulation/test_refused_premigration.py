@@ -7,10 +7,10 @@ from tests.fakes.simulated.cutover import assert_served_by_the_new, goal_of, zon
 from tests.fakes.simulated.machines import FakeFrontEnds
 from tests.fakes.simulated.tool import Tool
 
-from onebaton.errors import StepFailedError
-from onebaton.model.facts import PremigrationStage
-from onebaton.planner import plan_roll
-from onebaton.rollout.steps.provision import Seed
+from onebaton.core.errors import StepFailedError
+from onebaton.core.model.facts import PremigrationStage
+from onebaton.upgrade.planner import plan_roll
+from onebaton.upgrade.rollout.steps.provision import Seed
 
 
 @pytest.fixture

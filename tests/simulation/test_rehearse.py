@@ -13,17 +13,22 @@ from tests.fakes.simulated.migrations import FakeMigrations, FakeMigrator
 from tests.fakes.simulated.raft import endpoint
 from tests.fakes.simulated.tool import OLD, Tool
 
-from onebaton.cloud.checks import make_failure
-from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model.cutover import CutoverPhase, CutoverRecord
-from onebaton.model.facts import PremigrationStage
-from onebaton.model.image import Schema
-from onebaton.model.losses import AcceptedLosses
-from onebaton.model.node import NodeState, SshTarget
-from onebaton.rehearsal.rehearse import DATABASES_AT_ONCE, SPARE_BYTES, Rehearsal, estimate_offline
-from onebaton.rollout.desired import CutoverOptions, DesiredState
-from onebaton.rollout.steps.step import Stopwatch
-from onebaton.views import ObjectRow, RehearsalView
+from onebaton.checks.cloud.checks import make_failure
+from onebaton.core.errors import RefusedError, StepFailedError
+from onebaton.core.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.core.model.facts import PremigrationStage
+from onebaton.core.model.image import Schema
+from onebaton.core.model.losses import AcceptedLosses
+from onebaton.core.model.node import NodeState, SshTarget
+from onebaton.core.views import ObjectRow, RehearsalView
+from onebaton.upgrade.rehearsal.rehearse import (
+    DATABASES_AT_ONCE,
+    SPARE_BYTES,
+    Rehearsal,
+    estimate_offline,
+)
+from onebaton.upgrade.rollout.desired import CutoverOptions, DesiredState
+from onebaton.upgrade.rollout.steps.step import Stopwatch
 
 NEXT_SCHEMA = Schema("7.0.0", "7.0.0")
 NEXT = image("7.0.2", schema=NEXT_SCHEMA)

@@ -31,20 +31,20 @@ from tests.simulation.record_release import (
     roll_back_by_plan,
 )
 
-from onebaton.cloud.baseline import baselines
-from onebaton.config.load import load
-from onebaton.image.catalogue import Catalogue
-from onebaton.model.cutover import CutoverPhase, RollbackMethod
-from onebaton.model.node import NodeSpec
-from onebaton.model.zone import SOLO_ID
-from onebaton.platform.podman.inventory import list_recorded
-from onebaton.platform.terraform import parse_state
-from onebaton.rehearsal.rehearse import newest_rehearsal
-from onebaton.report.kept import load as load_report
-from onebaton.review import plan_file
-from onebaton.review.artefact import HostsArtefact
-from onebaton.state import journal
-from onebaton.state.store import digest_of
+from onebaton.checks.cloud.baseline import baselines
+from onebaton.core.config.load import load
+from onebaton.core.model.cutover import CutoverPhase, RollbackMethod
+from onebaton.core.model.node import NodeSpec
+from onebaton.core.model.zone import SOLO_ID
+from onebaton.core.state import journal
+from onebaton.core.state.store import digest_of
+from onebaton.machines.image.catalogue import Catalogue
+from onebaton.machines.platform.podman.inventory import list_recorded
+from onebaton.machines.platform.terraform import parse_state
+from onebaton.output.report.kept import load as load_report
+from onebaton.output.review import plan_file
+from onebaton.output.review.artefact import HostsArtefact
+from onebaton.upgrade.rehearsal.rehearse import newest_rehearsal
 
 RELEASES = Path(__file__).parent / "releases"
 (LAST_INTERFACE,) = RELEASES.glob("*/interface.txt")

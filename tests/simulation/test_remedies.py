@@ -5,7 +5,7 @@ from collections import Counter
 import pytest
 from tests.simulation.playing_remedies import GOALS, play_remedies
 
-from onebaton.divergence import rules
+from onebaton.zone.divergence import rules
 
 #: Each of these once met a remedy that led nowhere.
 DEAD_ENDS = (17, 26, 325, 393, 563)

@@ -9,12 +9,12 @@ from tests.fakes.simulated.cluster import SimulatedCluster, let_die
 from tests.fakes.simulated.commands import commands
 from tests.fakes.simulated.tool import NEW, OLD, Tool, assert_rolled, running_zone
 
-from onebaton.errors import OnebatonError, ZoneRefusal
-from onebaton.report import kept
-from onebaton.rollout.desired import Replacement
-from onebaton.rollout.repair import begin_replacement
-from onebaton.rollout.steps.retire import Retire
-from onebaton.rollout.steps.step import Step
+from onebaton.core.errors import OnebatonError, ZoneRefusal
+from onebaton.output.report import kept
+from onebaton.upgrade.rollout.desired import Replacement
+from onebaton.upgrade.rollout.repair import begin_replacement
+from onebaton.upgrade.rollout.steps.retire import Retire
+from onebaton.upgrade.rollout.steps.step import Step
 
 GOAL = desired(3, of=OLD)
 

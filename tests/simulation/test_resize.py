@@ -8,7 +8,7 @@ from tests.fakes.desired import desired
 from tests.fakes.simulated.cluster import let_die
 from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
 
-from onebaton.rollout.desired import DesiredState
+from onebaton.upgrade.rollout.desired import DesiredState
 
 THREE, FIVE = desired(3, of=OLD), desired(5, of=OLD)
 

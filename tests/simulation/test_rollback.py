@@ -18,8 +18,8 @@ from tests.fakes.simulated.cutover import (
 )
 from tests.fakes.simulated.tool import Tool
 
-from onebaton.errors import OnebatonError, RefusedError, StepFailedError, UnavailableError
-from onebaton.model.cutover import CutoverPhase
+from onebaton.core.errors import OnebatonError, RefusedError, StepFailedError, UnavailableError
+from onebaton.core.model.cutover import CutoverPhase
 
 
 def test_discarding_brings_the_old_generation_back_without_the_newer_writes() -> None:

@@ -18,11 +18,11 @@ from tests.fakes.simulated.cutover import (
 from tests.fakes.simulated.tool import Tool
 from tests.fakes.store import MemoryStore
 
-from onebaton.cloud.checks import make_failure
-from onebaton.cloud.guard import Findings
-from onebaton.errors import StepFailedError
+from onebaton.checks.cloud.checks import make_failure
+from onebaton.checks.cloud.guard import Findings
+from onebaton.core.errors import StepFailedError
+from onebaton.core.model.finding import Finding, Verdict
 from onebaton.main import main
-from onebaton.model.finding import Finding, Verdict
 
 GOAL = goal_of()
 EDIT = Finding("edited-file", "/etc/one/oned.conf was edited", "differs", "Copy.", Verdict.WARNING)

@@ -21,13 +21,13 @@ from tests.fakes.simulated.reversal import UNSUPPORTED
 from tests.fakes.simulated.tool import Tool
 
 from onebaton.context.context import Context
-from onebaton.errors import RefusedError, StepFailedError, UnavailableError
-from onebaton.model.cutover import CutoverState
-from onebaton.model.finding import BlockedError
-from onebaton.model.losses import AcceptedLosses
-from onebaton.node.migration.repair import Repaired, Row
-from onebaton.node.service.service import HELD_S
-from onebaton.rollback.refusals import unknown_releases
+from onebaton.core.errors import RefusedError, StepFailedError, UnavailableError
+from onebaton.core.model.cutover import CutoverState
+from onebaton.core.model.finding import BlockedError
+from onebaton.core.model.losses import AcceptedLosses
+from onebaton.machines.node.migration.repair import Repaired, Row
+from onebaton.machines.node.service.service import HELD_S
+from onebaton.upgrade.rollback.refusals import unknown_releases
 
 GOAL = goal_of()
 ACCEPTING = replace(GOAL, cut=replace(GOAL.cut, accepted=AcceptedLosses.parse(["vm_pool"])))

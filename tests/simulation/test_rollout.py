@@ -10,11 +10,11 @@ from tests.fakes.simulated.cluster import USER, SimulatedCluster, let_die, let_h
 from tests.fakes.simulated.raft import endpoint
 from tests.fakes.simulated.tool import NEW, OLD, Tool, assert_rolled, running_zone
 
-from onebaton.errors import DeadlineError, OnebatonError, RefusedError
-from onebaton.planner import plan_roll
-from onebaton.rollout.desired import DesiredState, Strategy
-from onebaton.rollout.plan import Plan
-from onebaton.rollout.steps.step import Step
+from onebaton.core.errors import DeadlineError, OnebatonError, RefusedError
+from onebaton.upgrade.planner import plan_roll
+from onebaton.upgrade.rollout.desired import DesiredState, Strategy
+from onebaton.upgrade.rollout.plan import Plan
+from onebaton.upgrade.rollout.steps.step import Step
 
 
 @pytest.mark.parametrize("own", [True, False], ids=["own", "foreign"])

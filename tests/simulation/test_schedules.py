@@ -16,13 +16,13 @@ from tests.simulation.playing import play
 from tests.simulation.playing_rollback import play_rollback
 from tests.simulation.schedules import drawn
 
-from onebaton.errors import OnebatonError, StepFailedError
-from onebaton.model.world import World
-from onebaton.rollout.plan import RUNBOOK, SWAP_RUNBOOK, Choice, retire_follower
-from onebaton.rollout.situation import Situation
-from onebaton.rollout.steps.join import Join
-from onebaton.rollout.steps.retire import Retire, Swap
-from onebaton.rollout.steps.step import StepContext, host_of, leader_of
+from onebaton.core.errors import OnebatonError, StepFailedError
+from onebaton.core.model.world import World
+from onebaton.upgrade.rollout.plan import RUNBOOK, SWAP_RUNBOOK, Choice, retire_follower
+from onebaton.upgrade.rollout.situation import Situation
+from onebaton.upgrade.rollout.steps.join import Join
+from onebaton.upgrade.rollout.steps.retire import Retire, Swap
+from onebaton.upgrade.rollout.steps.step import StepContext, host_of, leader_of
 
 #: Schedules played here, in batches.
 PLAYED, BATCH = 120, 40
@@ -108,7 +108,7 @@ def test_a_leader_that_is_retired_before_the_hand_over_is_found_out(monkeypatch)
 
     rules = {retire_follower: retire_unchecked}
     broken = tuple(rules.get(rule, rule) for rule in RUNBOOK)
-    monkeypatch.setattr("onebaton.rollout.plan.RUNBOOK", broken)
+    monkeypatch.setattr("onebaton.upgrade.rollout.plan.RUNBOOK", broken)
     monkeypatch.setattr(Retire, "check", lambda _step, _site, _world: True)
     assert found_out("is stopped, and leads")
 
@@ -143,8 +143,10 @@ def test_two_that_are_swapped_at_once_are_found_out(monkeypatch) -> None:
         spec = situation.place_of(left[0]) if left else None
         return (Swap(left[0].server, spec), "it is old") if spec is not None else None
 
-    monkeypatch.setattr("onebaton.rollout.plan.SWAP_RUNBOOK", (swap_unchecked, *SWAP_RUNBOOK))
-    monkeypatch.setattr("onebaton.rollout.plan.require_quorum", lambda *_: None)
+    monkeypatch.setattr(
+        "onebaton.upgrade.rollout.plan.SWAP_RUNBOOK", (swap_unchecked, *SWAP_RUNBOOK)
+    )
+    monkeypatch.setattr("onebaton.upgrade.rollout.plan.require_quorum", lambda *_: None)
     assert found_out("more than one server is down by the tool's doing")
 
 

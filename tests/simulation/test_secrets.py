@@ -8,12 +8,12 @@ from tests.fakes.simulated.commands import Commands, commands
 from tests.fakes.simulated.tool import running_zone
 from tests.fakes.simulated.upkeep import SERVER_PASSWORD, NoSecretFiles
 
-from onebaton.adoption.update import Update
-from onebaton.configuration.changes import Edited
-from onebaton.configuration.overlay.fetch import ServerFiles
 from onebaton.context.context import Context
-from onebaton.errors import UnavailableError
-from onebaton.node.files import File
+from onebaton.core.errors import UnavailableError
+from onebaton.machines.node.files import File
+from onebaton.machines.node_files.changes import Edited
+from onebaton.machines.node_files.overlay.fetch import ServerFiles
+from onebaton.upgrade.adoption.update import Update
 
 HOOKS = "var/lib/one/remotes/hooks"
 ENCODED = base64.b64encode(SERVER_PASSWORD.encode()).decode()
@@ -46,7 +46,7 @@ def zone(tmp_path, monkeypatch, capsys) -> Commands:
 def fetch(zone: Commands, monkeypatch) -> list[str]:
     files = {name: File(text.encode(), 0o755) for name, text in SCRIPTS.items()}
     servers = [ServerFiles("z-b1", Edited(files, {}, {}))]
-    monkeypatch.setattr("onebaton.workflows.target.overlay.read_servers", lambda *_: servers)
+    monkeypatch.setattr("onebaton.usecases.shared.target.overlay.read_servers", lambda *_: servers)
     nothing = Update("", 0, ())
     monkeypatch.setattr("onebaton.usecases.adopt.update_section", lambda *_, **__: nothing)
     monkeypatch.setattr(Context, "ssh", None)

@@ -15,20 +15,20 @@ from tests.fakes.simulated.cutover import NEXT_SCHEMA, new_names
 from tests.fakes.simulated.migrations import FakeMigrations, FakeMigrator
 from tests.fakes.simulated.tool import Tool, running_zone
 
-from onebaton.config.distributions import baseline, choose_for_release
-from onebaton.config.packages import is_removed
-from onebaton.errors import RefusedError
+from onebaton.core.config.distributions import baseline, choose_for_release
+from onebaton.core.config.packages import is_removed
+from onebaton.core.errors import RefusedError
+from onebaton.core.model.world import World
+from onebaton.core.series import catalogue, releases
 from onebaton.main import main
-from onebaton.model.world import World
-from onebaton.rollback.chain import Chain
-from onebaton.rollout.bootstrap import plan_bootstrap
-from onebaton.series import catalogue, releases
+from onebaton.upgrade.rollback.chain import Chain
+from onebaton.upgrade.rollout.bootstrap import plan_bootstrap
 
 INVENTED = image("9.2.0", schema=NEXT_SCHEMA)
 FILE = """
-from onebaton.series.downgrade.step import Downgrade
-from onebaton.series.faults import Fault, Selector
-from onebaton.series.model import Series, Systems
+from onebaton.core.series.downgrade.step import Downgrade
+from onebaton.core.series.faults import Fault, Selector
+from onebaton.core.series.model import Series, Systems
 
 HOSTS = (Selector("host", {"NAME": ".+"}),)
 SERIES = Series(

@@ -9,8 +9,8 @@ from tests.fakes.simulated.cutover import accept_loss, go_on, moments
 from tests.fakes.simulated.single import Single
 from tests.fakes.simulated.tool import Tool
 
-from onebaton.errors import RefusedError, StepFailedError, UnavailableError
-from onebaton.rollout.desired import CutoverOptions
+from onebaton.core.errors import RefusedError, StepFailedError, UnavailableError
+from onebaton.upgrade.rollout.desired import CutoverOptions
 
 SOLO_TO_THREE = Single()
 ONE_TO_ONE = Single(is_solo=False, size=1, changes_schema=False)

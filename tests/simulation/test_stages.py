@@ -16,12 +16,12 @@ from tests.fakes.simulated.stages import FakeHooks, Staging
 from tests.fakes.simulated.tool import Tool, assert_rolled, running_zone
 from tests.fakes.store import MemoryStore, notes_in
 
-from onebaton.config.schema import HooksConfig, Stage, StagesConfig
-from onebaton.errors import InterruptedRunError, OnebatonError, RefusedError, StepFailedError
-from onebaton.model.zone import Transient
-from onebaton.rollout.stages import CUT, ROLL
-from onebaton.rollout.staging.progress import Approval
-from onebaton.views import ReportView
+from onebaton.core.config.schema import HooksConfig, Stage, StagesConfig
+from onebaton.core.errors import InterruptedRunError, OnebatonError, RefusedError, StepFailedError
+from onebaton.core.model.zone import Transient
+from onebaton.core.views import ReportView
+from onebaton.upgrade.rollout.stage_control.progress import Approval
+from onebaton.upgrade.rollout.stages import CUT, ROLL
 
 #: The simulated clock begins at 00:16 UTC on a Thursday.
 SHUT = "Thu 01:00-05:00 UTC"

@@ -14,11 +14,11 @@ from tests.fakes.simulated.context import make_folder
 from tests.fakes.simulated.tool import NEW, running_zone
 from tests.fakes.store import MemoryStore
 
-from onebaton import process
-from onebaton.image.catalogue import Catalogue
-from onebaton.report.kept import keep
-from onebaton.state.journal import Journal
-from onebaton.views import ReportView
+from onebaton.core import process
+from onebaton.core.state.journal import Journal
+from onebaton.core.views import ReportView
+from onebaton.machines.image.catalogue import Catalogue
+from onebaton.output.report.kept import keep
 
 RUN = "20261122T160000-rollout"
 #: Each is hard to find again where it was quoted.
@@ -82,7 +82,7 @@ def zone(tmp_path, monkeypatch, capsys) -> Commands:
     Journal(store, cluster.clock, RUN).write("failed", text=everything)
     keep(store, ReportView("rolled", (), notes=(everything,), run=RUN))
     ssh = LogOverSsh(log)
-    monkeypatch.setattr("onebaton.workflows.target.target.Target.image", NEW)
+    monkeypatch.setattr("onebaton.usecases.shared.target.target.Target.image", NEW)
     simulate(monkeypatch, cluster, {"store": store, "ssh": ssh})
     return Commands(folder, cluster, capsys, store)
 

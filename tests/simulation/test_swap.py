@@ -11,10 +11,10 @@ from tests.fakes.desired import desired
 from tests.fakes.simulated.cluster import SimulatedCluster, let_die
 from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
 
-from onebaton.errors import OnebatonError
-from onebaton.model.zone import Server
-from onebaton.rollout.steps import retire
-from onebaton.rollout.steps.step import Step
+from onebaton.core.errors import OnebatonError
+from onebaton.core.model.zone import Server
+from onebaton.upgrade.rollout.steps import retire
+from onebaton.upgrade.rollout.steps.step import Step
 
 GOAL = desired(3, "swap")
 

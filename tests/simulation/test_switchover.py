@@ -14,7 +14,7 @@ from tests.fakes.simulated.tool import OLD, Tool, assert_rolled, running_zone
 from tests.fakes.store import notes_in
 from tests.fakes.terminal import Terminal
 
-from onebaton.errors import DeadlineError, RefusedError, StepFailedError, UsageError
+from onebaton.core.errors import DeadlineError, RefusedError, StepFailedError, UsageError
 
 GOAL = desired(3, of=OLD)
 TO_SECOND = ["restart:z-a2", "hand-over:0:z-a1:z-a2", "restart:z-a1", "restore:z-a2"]

@@ -13,8 +13,8 @@ from tests.fakes.simulated.commands import Commands, commands
 from tests.fakes.simulated.divergence import edit, lose_write, mark, stop
 from tests.fakes.simulated.tool import running_zone
 
-from onebaton.report import console, tables
-from onebaton.report.parts import Line
+from onebaton.output.report import console, tables
+from onebaton.output.report.parts import Line
 
 
 def lose_disk(cluster: SimulatedCluster, name: str) -> None:

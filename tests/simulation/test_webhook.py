@@ -12,7 +12,7 @@ from tests.fakes.simulated.tool import running_zone
 from tests.simulation.test_plans import carry_out, rehearse
 
 from onebaton.context.context import Context
-from onebaton.errors import StepFailedError
+from onebaton.core.errors import StepFailedError
 
 
 @pytest.fixture

@@ -11,7 +11,7 @@ from tests.fakes.simulated.cutover import NEXT, assert_served_by_the_old
 from tests.fakes.simulated.migrations import FakeMigrations, FakeMigrator
 from tests.fakes.simulated.tool import running_zone
 
-from onebaton.views import EffectRow, WorkloadsView
+from onebaton.core.views import EffectRow, WorkloadsView
 
 CHIPSET = EffectRow(
     "workload:chipset", "212 VMs would boot with another chipset", "ledger", "Keep it.", 212, False

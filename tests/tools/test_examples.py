@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from onebaton import main
-from onebaton.config.load import load
+from onebaton.core.config.load import load
 
 pytestmark = pytest.mark.integration
 

@@ -8,12 +8,12 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 from tests.fakes.reporter import ListReporter
 
-from onebaton import process
-from onebaton.config.schema import EVENTS
-from onebaton.errors import DeadlineError, UnavailableError
-from onebaton.model.secret import Secret
-from onebaton.rollout.notices import Notice, Webhook
-from onebaton.rollout.staging.hooks import run_program
+from onebaton.core import process
+from onebaton.core.config.schema import EVENTS
+from onebaton.core.errors import DeadlineError, UnavailableError
+from onebaton.core.model.secret import Secret
+from onebaton.upgrade.rollout.notices import Notice, Webhook
+from onebaton.upgrade.rollout.stage_control.hooks import run_program
 
 pytestmark = pytest.mark.integration
 TOKEN = "t0psecret-path"

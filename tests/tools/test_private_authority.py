@@ -13,12 +13,12 @@ import pytest
 from tests.contract.objectstore import give_keys
 from tests.tools.test_hooks_and_webhook import NOTICE, told
 
-from onebaton.config.repository import RepositoryConfig
-from onebaton.config.schema import S3Config
-from onebaton.errors import UnavailableError
-from onebaton.image.repository import read_file
-from onebaton.state.aws_session import RetryPolicy
-from onebaton.state.s3 import S3Store
+from onebaton.core.config.repository import RepositoryConfig
+from onebaton.core.config.schema import S3Config
+from onebaton.core.errors import UnavailableError
+from onebaton.core.state.aws_session import RetryPolicy
+from onebaton.core.state.s3 import S3Store
+from onebaton.machines.image.repository import read_file
 
 SECRET = "only-for-tests"
 

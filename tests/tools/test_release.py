@@ -16,7 +16,7 @@ from tests.e2e.running import run
 from tests.fakes.reporter import ListReporter
 from tests.integration.podman_lab import tiny_root
 
-from onebaton.platform.podman.images import Podman, PodmanBuild
+from onebaton.machines.platform.podman.images import Podman, PodmanBuild
 
 pytestmark = pytest.mark.integration
 

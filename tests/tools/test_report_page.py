@@ -7,8 +7,8 @@ import pytest
 from playwright.sync_api import Page
 from tests.integration.chromium import Tab, open_in_chromium
 
-from onebaton.report.kept import render
-from onebaton.views import GapRow, ReportView, SampleRow, StageRow, StepRow
+from onebaton.core.views import GapRow, ReportView, SampleRow, StageRow, StepRow
+from onebaton.output.report.kept import render
 
 pytestmark = pytest.mark.integration
 

@@ -14,8 +14,11 @@ import pytest
 from tests.e2e.running import wait_until
 from tests.fakes.reporter import ListReporter
 
-from onebaton import process
-from onebaton.backup.backup import (
+from onebaton.core import process
+from onebaton.core.errors import StepFailedError, UnavailableError
+from onebaton.core.model.secret import Secret
+from onebaton.core.process import Pipe
+from onebaton.maintenance.backup.backup import (
     DATABASE,
     FILES,
     LOG,
@@ -26,10 +29,7 @@ from onebaton.backup.backup import (
     choose_outdated,
     read_backups,
 )
-from onebaton.backup.restic import Restic
-from onebaton.errors import StepFailedError, UnavailableError
-from onebaton.model.secret import Secret
-from onebaton.process import Pipe
+from onebaton.maintenance.backup.restic import Restic
 
 pytestmark = pytest.mark.integration
 

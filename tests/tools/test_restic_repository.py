@@ -13,11 +13,11 @@ from tests.cases import read_case
 from tests.fakes.store import MemoryStore
 from tests.tools.test_restic import repository, store
 
-from onebaton.backup.backup import FILES, LatestBackup, latest, read_backups
-from onebaton.backup.restic import Restic
-from onebaton.errors import OnebatonError, UnavailableError
-from onebaton.process import ProgramError
-from onebaton.state.store import read_json
+from onebaton.core.errors import OnebatonError, UnavailableError
+from onebaton.core.process import ProgramError
+from onebaton.core.state.store import read_json
+from onebaton.maintenance.backup.backup import FILES, LatestBackup, latest, read_backups
+from onebaton.maintenance.backup.restic import Restic
 from onebaton.usecases import backup as usecase
 
 pytestmark = pytest.mark.integration

@@ -3,11 +3,11 @@
 import pytest
 from tests.fakes.reporter import ListReporter
 
-from onebaton import process
-from onebaton.config.types import SecretSource
-from onebaton.errors import ConfigError, DeadlineError, UnavailableError
-from onebaton.model.secret import Secret
-from onebaton.state import secrets
+from onebaton.core import process
+from onebaton.core.config.types import SecretSource
+from onebaton.core.errors import ConfigError, DeadlineError, UnavailableError
+from onebaton.core.model.secret import Secret
+from onebaton.core.state import secrets
 
 pytestmark = pytest.mark.integration
 

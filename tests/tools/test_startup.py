@@ -49,7 +49,7 @@ def test_a_cluster_is_opened_without_what_only_some_commands_need():
 
 def test_a_plain_log_does_not_need_rich():
     code = """
-from onebaton.report.console import open_reporter
+from onebaton.output.report.console import open_reporter
 with open_reporter(plain=True) as reporter:
     reporter.note('x')
 """

@@ -5,10 +5,10 @@ from pathlib import Path
 import pytest
 from tests.fakes.reporter import ListReporter
 
-from onebaton import process
 from onebaton.context.context import Context
-from onebaton.environment import PASS_ENV, TERRAFORM_WITH_ANY_PROVIDER
-from onebaton.options import Options
+from onebaton.core import process
+from onebaton.core.environment import PASS_ENV, TERRAFORM_WITH_ANY_PROVIDER
+from onebaton.core.options import Options
 
 NEEDED = {
     "ssh": "SSH_AUTH_SOCK KRB5CCNAME AWS_PROFILE",

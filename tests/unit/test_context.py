@@ -13,21 +13,21 @@ from tests.fakes.platform import FakePlatform
 from tests.fakes.reporter import ListReporter
 
 from onebaton.context.context import Context
-from onebaton.errors import RefusedError
-from onebaton.model.cutover import CutoverPhase, CutoverRecord
-from onebaton.model.image import Image, Schema
-from onebaton.model.node import NodeSpec
-from onebaton.model.zone import Server, Zone
-from onebaton.node.seeding.seed_pipes import SeedByPipes
-from onebaton.node.seeding.seed_s3 import SeedInParts
-from onebaton.options import Options
-from onebaton.planner import plan_roll
-from onebaton.rollout.progress import RolloutRecord, goal_of
-from onebaton.state.s3 import S3Store
-from onebaton.state.store import DirectoryStore
+from onebaton.core.errors import RefusedError
+from onebaton.core.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.core.model.image import Image, Schema
+from onebaton.core.model.node import NodeSpec
+from onebaton.core.model.zone import Server, Zone
+from onebaton.core.options import Options
+from onebaton.core.state.s3 import S3Store
+from onebaton.core.state.store import DirectoryStore
+from onebaton.machines.node.seeding.seed_pipes import SeedByPipes
+from onebaton.machines.node.seeding.seed_s3 import SeedInParts
+from onebaton.upgrade.planner import plan_roll
+from onebaton.upgrade.rollout.progress import RolloutRecord, goal_of
 from onebaton.usecases import abort
-from onebaton.workflows.observation import list_endpoints
-from onebaton.workflows.target.target import Target
+from onebaton.usecases.shared.observation import list_endpoints
+from onebaton.usecases.shared.target.target import Target
 
 SCHEMA = Schema("7.0.0", "7.0.0")
 OLDER = Image(

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from onebaton.localfiles.manifest import INCOMING, CopyPlan, File, plan_copy
+from onebaton.zone.localfiles.manifest import INCOMING, CopyPlan, File, plan_copy
 
 DISK, GIB = b"./12/disk.0", 1 << 20
 DENSE, THIN = File("f", GIB << 10, "2", GIB), File("f", 200 * GIB << 10, "2", 108)

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from onebaton.config.inventory import _BAKED, _OTHER_KINDS
+from onebaton.core.config.inventory import _BAKED, _OTHER_KINDS
 
 ROOT = Path(__file__).parents[2]
 PAGES = ("docs/tests.md", "CONTRIBUTING.md")

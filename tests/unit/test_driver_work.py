@@ -2,8 +2,8 @@
 
 import pytest
 
-from onebaton.localfiles.model import Directory
-from onebaton.localfiles.parsing import parse_usage
+from onebaton.zone.localfiles.model import Directory
+from onebaton.zone.localfiles.parsing import parse_usage
 
 IMAGES = "image\t1\tbase\t1\t/ds/base\nimage\t2\tdata\t1\t/ds/data\nchanging\t8\t/ds/data\t7\n"
 CHANGED = ("7", "8", "base", "data", "data.snap", "tmp.x")

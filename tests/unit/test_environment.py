@@ -9,9 +9,9 @@ import pytest
 from tests.e2e.lab import ROOT
 from tests.e2e.running import run, wait_until
 
-from onebaton import process
-from onebaton.errors import UnavailableError
-from onebaton.node.access.ssh import _PRELUDE
+from onebaton.core import process
+from onebaton.core.errors import UnavailableError
+from onebaton.machines.node.access.ssh import _PRELUDE
 
 
 def run_main(body: str, **environment: str) -> str:

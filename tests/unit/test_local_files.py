@@ -5,13 +5,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from onebaton.errors import UnavailableError
-from onebaton.localfiles.model import Copy, Directory, Entry, Listing, Owner
-from onebaton.localfiles.parsing import parse_moves, parse_usage
-from onebaton.localfiles.rules import Survey
-from onebaton.localfiles.transfers import Comparison
-from onebaton.localfiles.usage import Move, Usage
-from onebaton.model.node import SshTarget
+from onebaton.core.errors import UnavailableError
+from onebaton.core.model.node import SshTarget
+from onebaton.zone.localfiles.model import Copy, Directory, Entry, Listing, Owner
+from onebaton.zone.localfiles.parsing import parse_moves, parse_usage
+from onebaton.zone.localfiles.rules import Survey
+from onebaton.zone.localfiles.transfers import Comparison
+from onebaton.zone.localfiles.usage import Move, Usage
 
 PATH = "/var/lib/one/datastores/0"
 LEADER, NODE, ADOPTED = SshTarget("a1", "", "1"), SshTarget("a2", "", "2"), SshTarget("fe", "")

@@ -1,6 +1,6 @@
 """The values of ``--accept-loss``."""
 
-from onebaton.model.losses import AcceptedLosses
+from onebaton.core.model.losses import AcceptedLosses
 
 
 def test_each_value_has_one_type():

@@ -14,7 +14,7 @@ from tests.fakes.terminal import Terminal
 
 from onebaton import main
 from onebaton.commands import framework
-from onebaton.errors import (
+from onebaton.core.errors import (
     ConfigError,
     DeadlineError,
     InterruptedRunError,
@@ -27,13 +27,13 @@ from onebaton.errors import (
     UnreadableError,
     UsageError,
 )
-from onebaton.model.image import Image, Schema
-from onebaton.options import SHARED_OPTIONS, Options
-from onebaton.planner import PlanRow, PlanView
-from onebaton.report.console import error_block
-from onebaton.report.status import StatusView
+from onebaton.core.model.image import Image, Schema
+from onebaton.core.options import SHARED_OPTIONS, Options
+from onebaton.core.views import ReportView
+from onebaton.output.report.console import error_block
+from onebaton.output.report.status import StatusView
+from onebaton.upgrade.planner import PlanRow, PlanView
 from onebaton.usecases import logs, proposal, rollout
-from onebaton.views import ReportView
 
 
 @pytest.fixture

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from onebaton.model.zone import Quorum, majority
+from onebaton.core.model.zone import Quorum, majority
 
 
 @pytest.mark.parametrize(

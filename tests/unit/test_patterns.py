@@ -7,7 +7,7 @@ import onebaton
 
 PACKAGE = Path(onebaton.__file__).parent
 #: MariaDB runs the patterns of this file.
-IN_SQL = PACKAGE / "clone/scrub.py"
+IN_SQL = PACKAGE / "maintenance/clone/scrub.py"
 
 
 def test_no_group_is_repeated_possessively():

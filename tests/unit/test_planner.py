@@ -5,12 +5,12 @@ from dataclasses import replace
 from tests.fakes.desired import desired, lost, next_release
 from tests.fakes.planned.zone import Lab, zone
 
-from onebaton.cutover.finalize import plan_finalize
-from onebaton.model.cutover import CutoverPhase
-from onebaton.model.losses import AcceptedLosses
-from onebaton.planner import PlanView, describe_roll, describe_step, plan_roll
-from onebaton.rollback.plan import plan_rollback
-from onebaton.rollout.plan import Plan
+from onebaton.core.model.cutover import CutoverPhase
+from onebaton.core.model.losses import AcceptedLosses
+from onebaton.upgrade.cutover.finalize import plan_finalize
+from onebaton.upgrade.planner import PlanView, describe_roll, describe_step, plan_roll
+from onebaton.upgrade.rollback.plan import plan_rollback
+from onebaton.upgrade.rollout.plan import Plan
 
 
 def test_a_surge_of_three_line_by_line():

@@ -12,8 +12,8 @@ import typer
 
 import onebaton
 from onebaton.commands.framework import ParserError
+from onebaton.core.options import SHARED_OPTIONS, Options
 from onebaton.main import COMMANDS
-from onebaton.options import SHARED_OPTIONS, Options
 
 EVERYTHING = Options(
     Path("x.yaml"), "7.4.0", "s", cut="offline", accepted=("t",), clone="try", until="joined"

@@ -4,7 +4,7 @@ import threading
 
 import pytest
 
-from onebaton.concurrency.parallel import repeating
+from onebaton.core.concurrency.parallel import repeating
 
 
 def test_it_is_repeated_until_it_declines():

@@ -9,15 +9,15 @@ from unittest.mock import Mock
 
 import pytest
 
-from onebaton import shell
-from onebaton.config.schema import DatabaseConfig
-from onebaton.cutover.new_leader import LEAD_S
-from onebaton.node.database import mariadb
-from onebaton.node.migration.new_nodes import NewNodes
-from onebaton.node.service.service import OnedService
-from onebaton.rollback.databases.machines import Machines
+from onebaton.core import shell
+from onebaton.core.config.schema import DatabaseConfig
+from onebaton.machines.node.database import mariadb
+from onebaton.machines.node.migration.new_nodes import NewNodes
+from onebaton.machines.node.service.service import OnedService
+from onebaton.upgrade.cutover.new_leader import LEAD_S
+from onebaton.upgrade.rollback.databases.machines import Machines
 
-PACKAGE = Path(shell.__file__).parent
+PACKAGE = Path(shell.__file__).parents[1]
 SCRIPTS = sorted(str(path.relative_to(PACKAGE)) for path in PACKAGE.rglob("*.sh"))
 
 
@@ -58,7 +58,7 @@ def test_every_call_gives_the_parameters_that_its_file_names(module, functions):
     ],
 )
 def test_a_wrapper_knows_the_parameters_that_its_callers_leave_out(functions, build):
-    found = [call for call in calls(*functions) if call[0].startswith("node/")]
+    found = [call for call in calls(*functions) if call[0].startswith("machines/node/")]
     assert found
     for _, name, given in found:
         assert build(name, **dict.fromkeys(given, 1)).startswith(f"# {name}\n")
@@ -67,7 +67,7 @@ def test_a_wrapper_knows_the_parameters_that_its_callers_leave_out(functions, bu
 def test_a_rollback_knows_the_parameters_that_its_callers_leave_out():
     machines = Machines(NewNodes(None, DatabaseConfig(), "10.0.0.100", 2633, 22), None)
     found = calls("self.script", "machines.script", "self.machines.script")
-    own = [call for call in found if call[0].startswith("rollback/")]
+    own = [call for call in found if call[0].startswith("upgrade/rollback/")]
     assert own
     for _, name, given in own:
         assert machines.script(name, **dict.fromkeys(given, 1)).startswith(f"# {name}\n")
@@ -82,11 +82,11 @@ def test_what_is_sent_can_be_parsed(name):
 
 def test_a_forgotten_parameter_is_refused_here_and_not_on_the_machine():
     with pytest.raises(TypeError, match="takes"):
-        shell.script("node/access/tcp_probe.sh")
+        shell.script("machines/node/access/tcp_probe.sh")
 
 
 def test_a_value_arrives_as_it_is():
-    line = shell.script("node/service/note_parked.sh", at="a b'; $c").splitlines()[1]
+    line = shell.script("machines/node/service/note_parked.sh", at="a b'; $c").splitlines()[1]
     done = subprocess.run(
         ["bash", "-c", f'{line}\nprintf %s "$at"'],
         capture_output=True,
@@ -105,5 +105,5 @@ def test_timers_set_their_accuracy():
 
 
 def test_a_released_server_is_not_restarted_while_a_run_waits_for_its_election():
-    script = (PACKAGE / "cutover/nodes/promote.sh").read_text()
+    script = (PACKAGE / "upgrade/cutover/nodes/promote.sh").read_text()
     assert int(re.search(r"--on-active=\D+(\d+)", script)[1]) > LEAD_S

@@ -4,23 +4,23 @@ from pathlib import Path
 
 import pytest
 
-from onebaton.config.repository import RepositoryConfig
-from onebaton.config.schema import ImageConfig
-from onebaton.errors import ConfigError
-from onebaton.image.recipe import (
+from onebaton.core.config.repository import RepositoryConfig
+from onebaton.core.config.schema import ImageConfig
+from onebaton.core.errors import ConfigError
+from onebaton.core.templates import hcl, part, render_template
+from onebaton.machines.image.recipe import (
     debian_packages,
     ingredients,
     node_template,
     plugin_file,
     script_order,
 )
-from onebaton.templates import hcl, part, render_template
 
 
 @pytest.fixture
 def directory(tmp_path, monkeypatch):
     """An empty directory in place of ``templates/``."""
-    monkeypatch.setattr("onebaton.templates.part", lambda _name: tmp_path)
+    monkeypatch.setattr("onebaton.core.templates.part", lambda _name: tmp_path)
     return tmp_path
 
 

@@ -3,9 +3,9 @@
 import pytest
 from pydantic import TypeAdapter, ValidationError
 
-from onebaton.config.types import RepositoryUrl, ResticPlace
-from onebaton.errors import OnebatonError
-from onebaton.state.redaction import hide
+from onebaton.core.config.types import RepositoryUrl, ResticPlace
+from onebaton.core.errors import OnebatonError
+from onebaton.core.state.redaction import hide
 
 
 @pytest.mark.parametrize("login", ["ops:s3cret", "o@ps:s3@cret", "ops:s3/cret", ":s3cret"])

@@ -11,29 +11,29 @@ from tests.fakes.desired import desired
 from tests.fakes.reporter import ListReporter
 from tests.fakes.simulated.tool import Tool, running_zone
 
-from onebaton import process, shell
-from onebaton.cloud.canary import RUNNING, Canary
-from onebaton.cutover.nodes import standby
-from onebaton.cutover.prepare import wait_until_candidate
-from onebaton.cutover.restart import start_servers, wait_until_serving
-from onebaton.errors import DeadlineError, OnebatonError, UnavailableError
-from onebaton.federation.federated import Federated
-from onebaton.hypervisors.maintenance import Maintenance
-from onebaton.localfiles import streaming
-from onebaton.model.node import SshTarget
-from onebaton.model.zone import Server
-from onebaton.node.access.script_errors import read_error
-from onebaton.node.migration import rpc
-from onebaton.platform.aws.adapter import AwsPlatform
-from onebaton.platform.aws.images import AwsImages
-from onebaton.renewal.adapter import SecretFiles
-from onebaton.rollback.step import RollBack
-from onebaton.rollout.staging.soak import SoakZone
-from onebaton.rollout.steps.retire import _wait_held_by_others
-from onebaton.rollout.steps.step import StepContext
-from onebaton.state.zone_lock import ZoneLock
-from onebaton.workloads.sandbox.client import Client
-from onebaton.zone.api import FailedCallError
+from onebaton.checks.cloud.canary import RUNNING, Canary
+from onebaton.core import process, shell
+from onebaton.core.errors import DeadlineError, OnebatonError, UnavailableError
+from onebaton.core.model.node import SshTarget
+from onebaton.core.model.zone import Server
+from onebaton.core.state.zone_lock import ZoneLock
+from onebaton.machines.node.access.script_errors import read_error
+from onebaton.machines.node.migration import rpc
+from onebaton.machines.oned.api import FailedCallError
+from onebaton.machines.platform.aws.adapter import AwsPlatform
+from onebaton.machines.platform.aws.images import AwsImages
+from onebaton.maintenance.hypervisors.maintenance import Maintenance
+from onebaton.maintenance.renewal.adapter import SecretFiles
+from onebaton.upgrade.cutover.nodes import standby
+from onebaton.upgrade.cutover.prepare import wait_until_candidate
+from onebaton.upgrade.cutover.restart import start_servers, wait_until_serving
+from onebaton.upgrade.rollback.step import RollBack
+from onebaton.upgrade.rollout.stage_control.soak import SoakZone
+from onebaton.upgrade.rollout.steps.retire import _wait_held_by_others
+from onebaton.upgrade.rollout.steps.step import StepContext
+from onebaton.upgrade.trials.sandbox.client import Client
+from onebaton.zone.federation.federated import Federated
+from onebaton.zone.localfiles import streaming
 
 HOST = SshTarget("z-a1", "192.0.2.11", "")
 SERVER = Server(0, "z-a1", "http://192.0.2.11:2633/RPC2")
@@ -178,13 +178,13 @@ def script_details(commands: str, script: str) -> str:
 
 def test_a_stand_by_that_is_not_suspended_shows_the_error_of_systemctl():
     commands = "systemctl() { echo 'Failed to kill unit' >&2; return 1; }; seq() { echo 1; }"
-    script = shell.script("cutover/nodes/suspend.sh").replace("if is_suspended", "if false")
+    script = shell.script("upgrade/cutover/nodes/suspend.sh").replace("if is_suspended", "if false")
     assert "Failed to kill unit" in script_details(commands, script)
 
 
 def test_a_spooler_that_does_not_start_shows_its_log():
     commands = "journalctl() { echo 'cannot load such file'; }"
-    script = shell.script("operations/handover/keep.sh", id=1, vips="192.0.2.1", port=2633)
+    script = shell.script("upgrade/operations/handover/keep.sh", id=1, vips="192.0.2.1", port=2633)
     functions = script[script.index("end_with()") : script.index("cancel_spooler() {")]
     give_up = script[script.index("give_up() {") : script.index("wait_until() {")]
     ending = "cancel_spooler() { :; }; give_up 'the spooler'"
@@ -203,6 +203,6 @@ def test_a_service_that_fails_its_trial_shows_its_state(tmp_path, state, text):
       esac
     }}"""
     script = shell.script(
-        "configuration/overlay/try_service.sh", service="gate", file=file, vips="192.0.2.1"
+        "machines/node_files/overlay/try_service.sh", service="gate", file=file, vips="192.0.2.1"
     ).replace("/var/lib/one/.one/oneflow_auth", str(file))
     assert text in script_details(commands, script)

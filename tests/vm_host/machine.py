@@ -14,7 +14,7 @@ from tests.e2e.lab import ROOT, Lab
 from tests.e2e.running import wait_until
 from tests.real.images import PODMAN
 
-from onebaton import process
+from onebaton.core import process
 
 SCRIPTS = Path(__file__).with_name("scripts")
 #: `make clean` destroys the zones directly below .cache. This one ends with its machine.

@@ -10,12 +10,12 @@ from tests.fakes.reporter import ListReporter
 from tests.integration.test_kept_drivers import GATE, IN_PROLOG
 from tests.vm_host.machine import BOOT_S, DATASTORE, EXPORT, READ_ONLY, VmLab, vm_lab
 
-from onebaton import shell
 from onebaton.context.context import Context
-from onebaton.model.node import NodeSpec
-from onebaton.node.access.reachability import FILTERED, OPEN, knock
-from onebaton.operations.handover.model import Examination
-from onebaton.options import Options
+from onebaton.core import shell
+from onebaton.core.model.node import NodeSpec
+from onebaton.core.options import Options
+from onebaton.machines.node.access.reachability import FILTERED, OPEN, knock
+from onebaton.upgrade.operations.handover.model import Examination
 
 pytestmark = pytest.mark.timeout(3600)
 
@@ -63,7 +63,7 @@ def test_a_node_starts_with_all_its_services(lab: VmLab):
 def test_a_squashed_export_is_shared_storage(lab: VmLab):
     lab.sh(lab.node, f"echo contents | ({AS_ONEADMIN} tee {DATASTORE}/image)")
     assert lab.sh(lab.host, "cat /srv/export/1/image") == "contents"
-    functions = shell.script("node/inspection/datastores.sh")
+    functions = shell.script("machines/node/inspection/datastores.sh")
     listing = (
         f"for path in {DATASTORE} {EXPORT} /var/lib/one; do ! is_own_disk $path || echo $path; done"
     )

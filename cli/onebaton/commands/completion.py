@@ -19,12 +19,12 @@ import typer
 from typer.core import TyperCommand, TyperGroup, TyperOption
 
 from onebaton.commands.framework import new_app, print_lines
-from onebaton.options import MACHINES
-from onebaton.templates import part
+from onebaton.core.options import MACHINES
+from onebaton.core.templates import part
 
 app = new_app()
 Shell = Literal["bash", "zsh", "fish"]
-#: As in ``config/schema.py``, whose import would take too long.
+#: As in ``core/config/schema.py``, whose import would take too long.
 DEFAULT_STATE = ".onebaton"
 #: A line of ``cluster.yaml`` that names a directory.
 _PLACE = re.compile(r"""^(state|local):[ \t]+["']?([^"'#\n]+)""", re.MULTILINE)
@@ -129,7 +129,7 @@ def _names(what: str | None, state: Path, local: Path) -> Iterator[str]:
     if what == "NODE":
         yield from (one["name"] for one in json.loads((local / MACHINES).read_text())["note"])
     elif what == "IMAGE":
-        from onebaton.model.image import short_name
+        from onebaton.core.model.image import short_name
 
         yield from (short_name(unquote(path.stem)) for path in (state / "images").glob("*.json"))
     elif what == "RUN":

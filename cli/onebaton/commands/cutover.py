@@ -6,7 +6,7 @@ from typer import Argument, Option
 
 from onebaton import usecases
 from onebaton.commands.framework import Answer, Call, command, new_app
-from onebaton.errors import UsageError
+from onebaton.core.errors import UsageError
 
 app = new_app()
 

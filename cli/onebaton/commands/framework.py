@@ -12,14 +12,14 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, Protocol, TypeVar, ru
 import typer
 from typer.core import TyperCommand, TyperGroup
 
-from onebaton.errors import InterruptedRunError, OnebatonError, Status, UsageError
-from onebaton.options import DEFAULT_CONFIG, SHARED_OPTIONS, Options
-from onebaton.report import console
-from onebaton.report.console import is_live
-from onebaton.util.output import has_no_reader
+from onebaton.core.errors import InterruptedRunError, OnebatonError, Status, UsageError
+from onebaton.core.options import DEFAULT_CONFIG, SHARED_OPTIONS, Options
+from onebaton.core.util.output import has_no_reader
+from onebaton.output.report import console
+from onebaton.output.report.console import is_live
 
 if TYPE_CHECKING:
-    from onebaton.report.tables import Shown
+    from onebaton.output.report.tables import Shown
 
 F = TypeVar("F", bound=Callable[..., "Answer"])
 #: Its ``obj`` is the :class:`~onebaton.context.context.Context` of the command.
@@ -200,8 +200,8 @@ def command(app: typer.Typer, words: str, **parsing: bool) -> Callable[[F], F]:
 
 def _run(given: _Invocation, call: Call, invoke: Callable[[Call], Answer], words: str) -> None:
     from onebaton.context.context import Context
-    from onebaton.workflows.change.state_copy import recover_state
-    from onebaton.workflows.target.series import resolve_series
+    from onebaton.usecases.shared.change.state_copy import recover_state
+    from onebaton.usecases.shared.target.series import resolve_series
 
     def confirm(question: str, word: str) -> None:
         if not given.yes:

@@ -15,7 +15,7 @@ from onebaton.commands.framework import (
     pending_if,
     plan_viewer,
 )
-from onebaton.options import HostRequest
+from onebaton.core.options import HostRequest
 
 app = new_app()
 hypervisors_app = new_app(default="status")

@@ -15,8 +15,8 @@ from onebaton.commands.framework import (
     pending_if,
     plan_viewer,
 )
-from onebaton.errors import InterruptedRunError
-from onebaton.views import ReportView
+from onebaton.core.errors import InterruptedRunError
+from onebaton.core.views import ReportView
 
 app = new_app()
 

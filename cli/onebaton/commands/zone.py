@@ -18,8 +18,8 @@ from onebaton.commands.framework import (
     pending_if,
     print_lines,
 )
-from onebaton.options import DEFAULT_CONFIG, Options
-from onebaton.report.console import show, to_json
+from onebaton.core.options import DEFAULT_CONFIG, Options
+from onebaton.output.report.console import show, to_json
 
 app = new_app()
 config_app = new_app()
@@ -48,7 +48,7 @@ def version() -> None:
 
 def _newest_by_default(text: str) -> object:
     def find() -> str:
-        from onebaton.series.catalogue import newest_release
+        from onebaton.core.series.catalogue import newest_release
 
         return newest_release()
 

@@ -7,36 +7,32 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from onebaton.context.local import Local
-from onebaton.definition.platform import with_revisions
-from onebaton.errors import OnebatonError
-from onebaton.frontends import SshFrontEnds
-from onebaton.model.node import Node, NodeState, SshTarget, machine_of
-from onebaton.model.secret import Secret
-from onebaton.model.zone import RaftState
-from onebaton.node.access.names import ServerNames, names_note
-from onebaton.node.access.ssh import Ssh
-from onebaton.node.inspection.facts import Examiner
-from onebaton.node.lock_files import SshLockFiles
-from onebaton.node.migration.new_nodes import NewNodes
-from onebaton.node.seeding.seed import Seeding
-from onebaton.node.seeding.seed_pipes import SeedByPipes
-from onebaton.node.seeding.seed_s3 import S3Staging, SeedInParts
-from onebaton.platform.factory import make_platform
-from onebaton.ports import (
-    LockFiles,
-    Platform,
-    ZoneApi,
-)
-from onebaton.rollout.probing import ServerProbe
-from onebaton.state.zone_lock import ZoneLock
-from onebaton.zone.api import OneZone, session_of
-from onebaton.zone.probe import Probe
-from onebaton.zone.service_probe import ServiceProbe
-from onebaton.zone.services import ServiceClient
-from onebaton.zone.settle import ELECTION_TIMEOUTS, SILENCE_S, ObservationRetry
+from onebaton.core.errors import OnebatonError
+from onebaton.core.model.node import Node, NodeState, SshTarget, machine_of
+from onebaton.core.model.secret import Secret
+from onebaton.core.model.zone import RaftState
+from onebaton.core.ports import LockFiles, Platform, ZoneApi
+from onebaton.core.state.zone_lock import ZoneLock
+from onebaton.machines.definition.platform import with_revisions
+from onebaton.machines.frontends import SshFrontEnds
+from onebaton.machines.node.access.names import ServerNames, names_note
+from onebaton.machines.node.access.ssh import Ssh
+from onebaton.machines.node.inspection.facts import Examiner
+from onebaton.machines.node.lock_files import SshLockFiles
+from onebaton.machines.node.migration.new_nodes import NewNodes
+from onebaton.machines.node.seeding.seed import Seeding
+from onebaton.machines.node.seeding.seed_pipes import SeedByPipes
+from onebaton.machines.node.seeding.seed_s3 import S3Staging, SeedInParts
+from onebaton.machines.oned.api import OneZone, session_of
+from onebaton.machines.oned.probe import Probe
+from onebaton.machines.oned.service_probe import ServiceProbe
+from onebaton.machines.oned.services import ServiceClient
+from onebaton.machines.oned.settle import ELECTION_TIMEOUTS, SILENCE_S, ObservationRetry
+from onebaton.machines.platform.factory import make_platform
+from onebaton.upgrade.rollout.probing import ServerProbe
 
 if TYPE_CHECKING:
-    from onebaton.inspector import Inspector
+    from onebaton.context.inspector import Inspector
 
 API_TIMEOUT_S = 5.0
 
@@ -177,7 +173,7 @@ class Connected(Local, ABC):
     def _choose_seeding(self) -> Seeding:
         if self.config.seed.via != "s3":
             return SeedByPipes(self.ssh, self.reporter)
-        from onebaton.state.aws_session import S3Service
+        from onebaton.core.state.aws_session import S3Service
 
         passage = S3Staging(S3Service(self.config.seed_place, self.config.s3))
         return SeedInParts(self.ssh, self.reporter, passage)
@@ -188,7 +184,7 @@ class Connected(Local, ABC):
 
     @cached_property
     def inspector(self) -> "Inspector":
-        from onebaton.inspector import Inspector
+        from onebaton.context.inspector import Inspector
 
         return Inspector(self.ssh, self.config, self.reporter, self.clock)
 

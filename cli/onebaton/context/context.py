@@ -5,39 +5,36 @@ from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
 from onebaton.context.guarded import Guarded
-from onebaton.cutover.nodes.adapters import make_cutover_ports
-from onebaton.divergence.adapter import SshDatabases
-from onebaton.divergence.check import DivergenceCheck
-from onebaton.divergence.ports import Databases
-from onebaton.federation.api import OneFederation
-from onebaton.federation.master import Master
-from onebaton.federation.nodes import SshFederatedNodes
-from onebaton.federation.ports import FederatedNodes, FederationApi
-from onebaton.federation.role import Role
-from onebaton.federation.slave import Slave
-from onebaton.jobs.adapter import SshJobs
-from onebaton.model.federation import Peer
-from onebaton.model.losses import AcceptedLosses
-from onebaton.model.node import SshTarget
-from onebaton.node.access.ssh import Ssh
-from onebaton.node.drivers.hypervisors import SshHypervisors
-from onebaton.node.migration.repair import Repairer
-from onebaton.node.state_copy import StateCopies
-from onebaton.ports import (
-    CutoverPorts,
-    Hypervisors,
-)
-from onebaton.rehearsal.isolation import NodeIsolation
-from onebaton.rehearsal.migrations import Migrations
-from onebaton.views import WorkloadsView
+from onebaton.core.model.federation import Peer
+from onebaton.core.model.losses import AcceptedLosses
+from onebaton.core.model.node import SshTarget
+from onebaton.core.ports import CutoverPorts, Hypervisors
+from onebaton.core.views import WorkloadsView
+from onebaton.machines.node.access.ssh import Ssh
+from onebaton.machines.node.drivers.hypervisors import SshHypervisors
+from onebaton.machines.node.migration.repair import Repairer
+from onebaton.machines.node.state_copy import StateCopies
+from onebaton.maintenance.jobs.adapter import SshJobs
+from onebaton.upgrade.cutover.nodes.adapters import make_cutover_ports
+from onebaton.upgrade.rehearsal.isolation import NodeIsolation
+from onebaton.upgrade.rehearsal.migrations import Migrations
+from onebaton.zone.divergence.adapter import SshDatabases
+from onebaton.zone.divergence.check import DivergenceCheck
+from onebaton.zone.divergence.ports import Databases
+from onebaton.zone.federation.api import OneFederation
+from onebaton.zone.federation.master import Master
+from onebaton.zone.federation.nodes import SshFederatedNodes
+from onebaton.zone.federation.ports import FederatedNodes, FederationApi
+from onebaton.zone.federation.role import Role
+from onebaton.zone.federation.slave import Slave
 
 if TYPE_CHECKING:
-    from onebaton.cloud.guard import Cloud
-    from onebaton.configuration.overlay.in_effect import NodeOverlays
-    from onebaton.hypervisors.ports import HostMachines, HostPool
-    from onebaton.passwords.adapter import Logins
-    from onebaton.renewal.adapter import SecretFiles
-    from onebaton.rollback.ports import Reversal
+    from onebaton.checks.cloud.guard import Cloud
+    from onebaton.machines.node_files.overlay.in_effect import NodeOverlays
+    from onebaton.maintenance.hypervisors.ports import HostMachines, HostPool
+    from onebaton.maintenance.passwords.adapter import Logins
+    from onebaton.maintenance.renewal.adapter import SecretFiles
+    from onebaton.upgrade.rollback.ports import Reversal
 
 
 class Context(Guarded):
@@ -47,7 +44,7 @@ class Context(Guarded):
 
     @cached_property
     def cloud(self) -> "Cloud":
-        from onebaton.cloud import compare, probe
+        from onebaton.checks.cloud import compare, probe
 
         return compare.SshCloud(
             probe.Probe(self.ssh, self.config), self.open_api(60.0), self.accepted.items
@@ -75,8 +72,8 @@ class Context(Guarded):
     def try_workloads(
         self, server: SshTarget, node: SshTarget, replica: str, known: Collection[str]
     ) -> WorkloadsView:
-        from onebaton.workloads.sandbox.sandboxes import Sandboxes
-        from onebaton.workloads.trial import try_workloads
+        from onebaton.upgrade.trials.sandbox.sandboxes import Sandboxes
+        from onebaton.upgrade.trials.trial import try_workloads
 
         sandboxes = Sandboxes(self._new_nodes, server, node, self.reporter)
         return try_workloads(sandboxes, replica, known)
@@ -95,7 +92,7 @@ class Context(Guarded):
 
     @cached_property
     def reversal(self) -> "Reversal":
-        from onebaton.rollback.databases import adapter, machines
+        from onebaton.upgrade.rollback.databases import adapter, machines
 
         is_clone = self.config.clone is not None
         return adapter.SshReversal(machines.Machines(self._new_nodes, self.reporter, is_clone))
@@ -108,14 +105,14 @@ class Context(Guarded):
 
     @cached_property
     def host_pool(self) -> "HostPool":
-        from onebaton.hypervisors.pool import OneHostPool
+        from onebaton.maintenance.hypervisors.pool import OneHostPool
 
         return OneHostPool(self.open_api(60.0), self.config.verification.timeout_s)
 
     @cached_property
     def host_machines(self) -> "HostMachines":
-        from onebaton.cloud import probe
-        from onebaton.hypervisors.machines import SshHostMachines
+        from onebaton.checks.cloud import probe
+        from onebaton.maintenance.hypervisors.machines import SshHostMachines
 
         config = self.config
         own = config.host_upgrade.ssh.model_dump(exclude_none=True)
@@ -162,19 +159,19 @@ class Context(Guarded):
 
     @cached_property
     def overlays(self) -> "NodeOverlays":
-        from onebaton.configuration.overlay.in_effect import NodeOverlays
+        from onebaton.machines.node_files.overlay.in_effect import NodeOverlays
 
         return NodeOverlays(self.ssh, self.config, self.reporter, self.clock)
 
     @cached_property
     def secret_files(self) -> "SecretFiles":
-        from onebaton.renewal.adapter import SecretFiles
+        from onebaton.maintenance.renewal.adapter import SecretFiles
 
         return SecretFiles(self.ssh, self.config, self.reporter, self.clock)
 
     @cached_property
     def logins(self) -> "Logins":
-        from onebaton.passwords.adapter import Logins
+        from onebaton.maintenance.passwords.adapter import Logins
 
         open_api = partial(self.open_api, 15.0)
         return Logins(self.ssh, self.config, self.reporter, self.clock, open_api)

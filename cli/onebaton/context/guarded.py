@@ -5,18 +5,18 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from onebaton.context.connected import Connected
-from onebaton.localfiles.adapter import SshDisks
-from onebaton.localfiles.archives import Archives
-from onebaton.localfiles.mover import Mover
-from onebaton.localfiles.notes import FileNotes
-from onebaton.localfiles.ports import Disks
-from onebaton.localfiles.removal import Added, RemovalGuard
-from onebaton.model.node import Node, SshTarget, machine_of
+from onebaton.core.model.node import Node, SshTarget, machine_of
+from onebaton.zone.localfiles.adapter import SshDisks
+from onebaton.zone.localfiles.archives import Archives
+from onebaton.zone.localfiles.mover import Mover
+from onebaton.zone.localfiles.notes import FileNotes
+from onebaton.zone.localfiles.ports import Disks
+from onebaton.zone.localfiles.removal import Added, RemovalGuard
 
 if TYPE_CHECKING:
-    from onebaton.operations.handover.driver_results import DriverResults, Run
-    from onebaton.operations.handover.ports import Drivers
-    from onebaton.operations.ports import Operations
+    from onebaton.upgrade.operations.handover.driver_results import DriverResults, Run
+    from onebaton.upgrade.operations.handover.ports import Drivers
+    from onebaton.upgrade.operations.ports import Operations
 
 
 class Guarded(Connected):
@@ -39,19 +39,19 @@ class Guarded(Connected):
 
     @cached_property
     def operations(self) -> "Operations":
-        from onebaton.operations.adapter import SshOperations
+        from onebaton.upgrade.operations.adapter import SshOperations
 
         return SshOperations(self.ssh, self.open_api(60.0), self.config.database.name)
 
     @cached_property
     def drivers(self) -> "Drivers":
-        from onebaton.operations.handover.adapter import SshDrivers
+        from onebaton.upgrade.operations.handover.adapter import SshDrivers
 
         return SshDrivers(self.ssh, self.config, self.reporter, self.clock)
 
     @cached_property
     def driver_results(self) -> "DriverResults":
-        from onebaton.operations.handover.driver_results import DriverResults
+        from onebaton.upgrade.operations.handover.driver_results import DriverResults
 
         return DriverResults(
             self.drivers,
@@ -100,7 +100,7 @@ class Guarded(Connected):
         return [machine_of(server, nodes) for server in record.kept_servers] if record else []
 
     def _list_added(self, hosts: Sequence[SshTarget]) -> Added:
-        from onebaton.adoption.inventory import list_edited_paths
+        from onebaton.upgrade.adoption.inventory import list_edited_paths
 
         inventory = self.inspector.take_inventory(hosts)
         return list_edited_paths(inventory, self.config), inventory.unread

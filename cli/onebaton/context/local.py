@@ -8,32 +8,29 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any, Self
 
-from onebaton.backup.restic import Restic, locate
-from onebaton.clone.clone import CONFIG_FILE
-from onebaton.config.load import load
-from onebaton.config.schema import BackupConfig, ClusterConfig
-from onebaton.config.types import SecretSource, secrets_in
-from onebaton.definition.records import Definitions
-from onebaton.errors import OnebatonError, RefusedError, UsageError
-from onebaton.image.catalogue import Catalogue
-from onebaton.model.former_formats import migrate_clone_settings
-from onebaton.model.losses import AcceptedLosses
-from onebaton.model.secret import Secret
-from onebaton.model.zone import xmlrpc_endpoint
-from onebaton.notes import Notes, open_notes
-from onebaton.options import Options
-from onebaton.platform.terraform import ClusterLock
-from onebaton.ports import (
-    Reporter,
-    Store,
-)
-from onebaton.rollout.notices import Notify, Webhook
-from onebaton.rollout.staging.hooks import run_program
-from onebaton.state.lock import Lock, held
-from onebaton.state.secrets import resolve, withhold_secret_env
-from onebaton.state.store import DirectoryStore
-from onebaton.views import Initiator
-from onebaton.zone.api import session_of
+from onebaton.context.notes import Notes, open_notes
+from onebaton.core.config.load import load
+from onebaton.core.config.schema import BackupConfig, ClusterConfig
+from onebaton.core.config.types import SecretSource, secrets_in
+from onebaton.core.errors import OnebatonError, RefusedError, UsageError
+from onebaton.core.model.former_formats import migrate_clone_settings
+from onebaton.core.model.losses import AcceptedLosses
+from onebaton.core.model.secret import Secret
+from onebaton.core.model.zone import xmlrpc_endpoint
+from onebaton.core.options import Options
+from onebaton.core.ports import Reporter, Store
+from onebaton.core.state.lock import Lock, held
+from onebaton.core.state.secrets import resolve, withhold_secret_env
+from onebaton.core.state.store import DirectoryStore
+from onebaton.core.views import Initiator
+from onebaton.machines.definition.records import Definitions
+from onebaton.machines.image.catalogue import Catalogue
+from onebaton.machines.oned.api import session_of
+from onebaton.machines.platform.terraform import ClusterLock
+from onebaton.maintenance.backup.restic import Restic, locate
+from onebaton.maintenance.clone.clone import CONFIG_FILE
+from onebaton.upgrade.rollout.notices import Notify, Webhook
+from onebaton.upgrade.rollout.stage_control.hooks import run_program
 
 #: Asks the operator whether to do something, in words that follow "this would"; the second text is
 #: a word to type instead of "y". Raises an error unless the answer is yes.
@@ -119,7 +116,7 @@ class Local(contextlib.ExitStack):
     def _open_store(self, location: str) -> Store:
         if "://" not in location:
             return DirectoryStore(Path(location))
-        from onebaton.state.s3 import S3Store
+        from onebaton.core.state.s3 import S3Store
 
         return S3Store(location, self.config.s3)
 
@@ -168,7 +165,7 @@ class Local(contextlib.ExitStack):
 
     @cached_property
     def initiator(self) -> Initiator:
-        from onebaton.report.initiator import find_initiator
+        from onebaton.output.report.initiator import find_initiator
 
         return find_initiator(self.options.config, self.config.configuration)
 

@@ -20,7 +20,7 @@ _SYSTEM = Path("/etc/systemd/system")
 _HELD = (Path("/run/onebaton-waiting"), _SYSTEM / f"{ONED}.d/91-onebaton-held.conf")
 #: The hook manager stays on a former leader while that has running drivers.
 _KEPT = Path(f"/run/systemd/system/{HOOK_MANAGER}.d")
-#: While a step tries a service with another file (``configuration/overlay/try_service.sh``).
+#: While a step tries a service with another file (``machines/node_files/overlay/try_service.sh``).
 _TRIED = "*.onebaton-real"
 _IDLE = ("inactive", "failed")
 #: systemd keeps a link here for each unit that runs.

@@ -4,24 +4,24 @@ from dataclasses import replace
 from functools import partial
 
 from onebaton.context.context import Context
-from onebaton.cutover.finalize import kept_generation
-from onebaton.cutover.single import remove_change_log
-from onebaton.errors import RefusedError
-from onebaton.hypervisors.record import Records
-from onebaton.model.world import World
-from onebaton.report.status import describe_abort
-from onebaton.rollout import repair
-from onebaton.rollout.desired import DesiredState
-from onebaton.rollout.plan import Plan
-from onebaton.rollout.progress import goal_of, half_done
-from onebaton.rollout.situation import Situation
-from onebaton.series.versions import version_key
-from onebaton.views import ReportView
-from onebaton.workflows.change.change import begin_change, make_step_context
-from onebaton.workflows.observation import observe
-from onebaton.workflows.planning.going_back import judge_going_back
-from onebaton.workflows.servers import recount_servers
-from onebaton.workflows.target.target import Target, find_present_image
+from onebaton.core.errors import RefusedError
+from onebaton.core.model.world import World
+from onebaton.core.series.versions import version_key
+from onebaton.core.views import ReportView
+from onebaton.maintenance.hypervisors.record import Records
+from onebaton.output.report.status import describe_abort
+from onebaton.upgrade.cutover.finalize import kept_generation
+from onebaton.upgrade.cutover.single import remove_change_log
+from onebaton.upgrade.rollout import repair
+from onebaton.upgrade.rollout.desired import DesiredState
+from onebaton.upgrade.rollout.plan import Plan
+from onebaton.upgrade.rollout.progress import goal_of, half_done
+from onebaton.upgrade.rollout.situation import Situation
+from onebaton.usecases.shared.change.change import begin_change, make_step_context
+from onebaton.usecases.shared.observation import observe
+from onebaton.usecases.shared.planning.going_back import judge_going_back
+from onebaton.usecases.shared.servers import recount_servers
+from onebaton.usecases.shared.target.target import Target, find_present_image
 
 
 def abort_rollout(context: Context) -> ReportView:

@@ -5,26 +5,26 @@ from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
-from onebaton.adoption.adopt import adopt_zone
-from onebaton.adoption.podman import explain
-from onebaton.adoption.survey import Access, endpoint_of
-from onebaton.adoption.update import Update, update_section
-from onebaton.cloud.survey import parse_software
-from onebaton.config.distributions import choose_for_release
-from onebaton.config.gitignore import ignore_private_files
-from onebaton.config.release_urls import is_series
-from onebaton.config.ssh_key import read_public_key
-from onebaton.config.types import Version, find_problem
-from onebaton.configuration.overlay.fetch import advise_review
+from onebaton.checks.cloud.survey import parse_software
+from onebaton.checks.health.hypervisor_checks import find_unsupported
 from onebaton.context.context import Context
-from onebaton.errors import ConfigError, UsageError
-from onebaton.health.hypervisor_checks import find_unsupported
-from onebaton.options import DEFAULT_CONFIG
-from onebaton.report.console import open_reporter
-from onebaton.series.catalogue import newest_release
-from onebaton.workflows.observation import observe
-from onebaton.workflows.target.overlay import fetch_overlay
-from onebaton.workflows.target.own_secrets import make_scanner
+from onebaton.core.config.distributions import choose_for_release
+from onebaton.core.config.gitignore import ignore_private_files
+from onebaton.core.config.release_urls import is_series
+from onebaton.core.config.ssh_key import read_public_key
+from onebaton.core.config.types import Version, find_problem
+from onebaton.core.errors import ConfigError, UsageError
+from onebaton.core.options import DEFAULT_CONFIG
+from onebaton.core.series.catalogue import newest_release
+from onebaton.machines.node_files.overlay.fetch import advise_review
+from onebaton.output.report.console import open_reporter
+from onebaton.upgrade.adoption.adopt import adopt_zone
+from onebaton.upgrade.adoption.podman import explain
+from onebaton.upgrade.adoption.survey import Access, endpoint_of
+from onebaton.upgrade.adoption.update import Update, update_section
+from onebaton.usecases.shared.observation import observe
+from onebaton.usecases.shared.target.overlay import fetch_overlay
+from onebaton.usecases.shared.target.own_secrets import make_scanner
 
 __all__ = ["Access"]
 

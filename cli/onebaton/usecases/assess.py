@@ -5,47 +5,47 @@ from dataclasses import dataclass, replace
 from functools import partial
 from urllib.parse import urlsplit
 
-from onebaton.adoption.assessed import DIRECTORY, Release, write_settings
-from onebaton.adoption.data import compare_servers
-from onebaton.adoption.losses import find_database_obstacle
-from onebaton.adoption.option_names import name_options, naming_options
-from onebaton.adoption.survey import Access, ZoneMachines, read_zone_machines, vips_of
-from onebaton.config.schema import SshConfig
-from onebaton.config.types import SecretSource
-from onebaton.configuration import hardware
-from onebaton.configuration.changes import Edited
-from onebaton.configuration.edits import read_edits
-from onebaton.configuration.inherit import NodeSources
-from onebaton.configuration.overlay.model import Overlay
+from onebaton.checks.health.check import CloudInputs
+from onebaton.checks.health.doctor import judge_cloud
+from onebaton.checks.health.fault_checks import list_client_changes
+from onebaton.checks.health.fault_search import search_faults
 from onebaton.context.context import Context
-from onebaton.errors import OnebatonError, RefusedError
-from onebaton.health.check import CloudInputs
-from onebaton.health.doctor import judge_cloud
-from onebaton.health.fault_checks import list_client_changes
-from onebaton.health.fault_search import search_faults
-from onebaton.model.facts import Examination, Unknown
-from onebaton.model.finding import Finding, Verdict
-from onebaton.model.image import Image
-from onebaton.model.node import SshTarget
-from onebaton.model.topology import REMOTE
-from onebaton.model.world import Health, Member
-from onebaton.model.zone import SOLO_ID, Server
-from onebaton.node.access.names import ServerNames
-from onebaton.node.access.ssh import Ssh
-from onebaton.node.seeding.as_oned import OnedDatabase
-from onebaton.node.seeding.seed_pipes import SeedByPipes
-from onebaton.options import Options
-from onebaton.platform.podman.images import Podman
-from onebaton.platform.podman.offline import boot_offline
-from onebaton.ports import Reporter
-from onebaton.report.console import open_reporter
-from onebaton.report.phases import PhaseReporter
-from onebaton.series.model import NewDefault
-from onebaton.state.secrets import resolve
+from onebaton.core.config.schema import SshConfig
+from onebaton.core.config.types import SecretSource
+from onebaton.core.errors import OnebatonError, RefusedError
+from onebaton.core.model.facts import Examination, Unknown
+from onebaton.core.model.finding import Finding, Verdict
+from onebaton.core.model.image import Image
+from onebaton.core.model.node import SshTarget
+from onebaton.core.model.topology import REMOTE
+from onebaton.core.model.world import Health, Member
+from onebaton.core.model.zone import SOLO_ID, Server
+from onebaton.core.options import Options
+from onebaton.core.ports import Reporter
+from onebaton.core.series.model import NewDefault
+from onebaton.core.state.secrets import resolve
+from onebaton.core.views import AssessmentRow, AssessmentView, EffectRow, WorkloadsView
+from onebaton.machines.node.access.names import ServerNames
+from onebaton.machines.node.access.ssh import Ssh
+from onebaton.machines.node.seeding.as_oned import OnedDatabase
+from onebaton.machines.node.seeding.seed_pipes import SeedByPipes
+from onebaton.machines.node_files import hardware
+from onebaton.machines.node_files.changes import Edited
+from onebaton.machines.node_files.edits import read_edits
+from onebaton.machines.node_files.inherit import NodeSources
+from onebaton.machines.node_files.overlay.model import Overlay
+from onebaton.machines.oned.api import OneZone, session_of
+from onebaton.machines.platform.podman.images import Podman
+from onebaton.machines.platform.podman.offline import boot_offline
+from onebaton.output.report.console import open_reporter
+from onebaton.output.report.phases import PhaseReporter
+from onebaton.upgrade.adoption.assessed import DIRECTORY, Release, write_settings
+from onebaton.upgrade.adoption.data import compare_servers
+from onebaton.upgrade.adoption.losses import find_database_obstacle
+from onebaton.upgrade.adoption.option_names import name_options, naming_options
+from onebaton.upgrade.adoption.survey import Access, ZoneMachines, read_zone_machines, vips_of
 from onebaton.usecases.adopt import check_access, require_bakeable
 from onebaton.usecases.bake import bake_while_locked
-from onebaton.views import AssessmentRow, AssessmentView, EffectRow, WorkloadsView
-from onebaton.zone.api import OneZone, session_of
 
 __all__ = ["Access", "Release"]
 

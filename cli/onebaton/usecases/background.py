@@ -1,19 +1,19 @@
 """Collects what the comment of a plan tells its reviewer beyond the plan's file."""
 
+from onebaton.checks.health.doctor import CHECKS
 from onebaton.context.context import Context
-from onebaton.health.doctor import CHECKS
-from onebaton.image.catalogue import PackageRow, changed_packages
-from onebaton.model.image import Image, short_name
-from onebaton.review.artefact import Artefact
-from onebaton.review.comment import Background, Machines
-from onebaton.review.undo import Change, describe_revert
-from onebaton.rollout.plan import Plan
-from onebaton.rollout.situation import Situation
-from onebaton.rollout.steps.provision import Destroy, Provision
-from onebaton.rollout.steps.retire import Swap
-from onebaton.workflows.planning.plan import Decision
-from onebaton.workflows.planning.workloads import can_affect_workloads, find_trials
-from onebaton.workflows.target.locked import ImageLock
+from onebaton.core.model.image import Image, short_name
+from onebaton.machines.image.catalogue import PackageRow, changed_packages
+from onebaton.output.review.artefact import Artefact
+from onebaton.output.review.comment import Background, Machines
+from onebaton.output.review.undo import Change, describe_revert
+from onebaton.upgrade.rollout.plan import Plan
+from onebaton.upgrade.rollout.situation import Situation
+from onebaton.upgrade.rollout.steps.provision import Destroy, Provision
+from onebaton.upgrade.rollout.steps.retire import Swap
+from onebaton.usecases.shared.planning.plan import Decision
+from onebaton.usecases.shared.planning.workloads import can_affect_workloads, find_trials
+from onebaton.usecases.shared.target.locked import ImageLock
 
 
 def collect_background(

@@ -4,25 +4,25 @@ import os
 from collections.abc import Sequence
 from dataclasses import replace
 
-from onebaton.backup import backup as backups
-from onebaton.backup.backup import Backup, BackupTaker, LatestBackup
-from onebaton.backup.catalogue import Catalogue
-from onebaton.backup.disks import DiskStore
-from onebaton.backup.leader_disks import LeaderDisks
-from onebaton.backup.restic import Snapshot
 from onebaton.context.context import Context
-from onebaton.errors import (
+from onebaton.core.errors import (
     RefusedError,
     StepFailedError,
     UnreadableError,
     UsageError,
     hide_url_passwords,
 )
-from onebaton.model.world import World
-from onebaton.rollout.steps.step import leader_of
-from onebaton.views import BackupRow
-from onebaton.workflows.change.change import make_step_context, require_no_clone
-from onebaton.workflows.observation import observe
+from onebaton.core.model.world import World
+from onebaton.core.views import BackupRow
+from onebaton.maintenance.backup import backup as backups
+from onebaton.maintenance.backup.backup import Backup, BackupTaker, LatestBackup
+from onebaton.maintenance.backup.catalogue import Catalogue
+from onebaton.maintenance.backup.disks import DiskStore
+from onebaton.maintenance.backup.leader_disks import LeaderDisks
+from onebaton.maintenance.backup.restic import Snapshot
+from onebaton.upgrade.rollout.steps.step import leader_of
+from onebaton.usecases.shared.change.change import make_step_context, require_no_clone
+from onebaton.usecases.shared.observation import observe
 
 
 def create_backup(context: Context, *, log_only: bool) -> BackupRow:

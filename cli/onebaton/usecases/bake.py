@@ -1,15 +1,15 @@
 """``bake`` and ``rebake``: build an image of a front-end, and name it in the lock file."""
 
-from onebaton.config.base import check_base
 from onebaton.context.context import Context
-from onebaton.image.bake import PackerBuilder, bake_image
-from onebaton.image.catalogue import PackageRow, changed_packages
-from onebaton.image.inputs import list_inputs
-from onebaton.model.image import Image
-from onebaton.platform.factory import make_build
-from onebaton.workflows.change.change import require_no_clone
-from onebaton.workflows.target.locked import ImageLock
-from onebaton.workflows.target.target import Target, list_running_images, read_revoked
+from onebaton.core.config.base import check_base
+from onebaton.core.model.image import Image
+from onebaton.machines.image.bake import PackerBuilder, bake_image
+from onebaton.machines.image.catalogue import PackageRow, changed_packages
+from onebaton.machines.image.inputs import list_inputs
+from onebaton.machines.platform.factory import make_build
+from onebaton.usecases.shared.change.change import require_no_clone
+from onebaton.usecases.shared.target.locked import ImageLock
+from onebaton.usecases.shared.target.target import Target, list_running_images, read_revoked
 
 
 def bake(context: Context, *, force: bool) -> Image:

@@ -1,13 +1,13 @@
 """``bootstrap``: creates a new zone."""
 
-from onebaton.backup.restore import restore_note
 from onebaton.context.context import Context
-from onebaton.errors import RefusedError
-from onebaton.rollout.bootstrap import plan_bootstrap
-from onebaton.views import ReportView
-from onebaton.workflows.change.change import Change, begin_change
-from onebaton.workflows.observation import observe_zone_or_nodes
-from onebaton.workflows.target.overlay import check_against_image
+from onebaton.core.errors import RefusedError
+from onebaton.core.views import ReportView
+from onebaton.maintenance.backup.restore import restore_note
+from onebaton.upgrade.rollout.bootstrap import plan_bootstrap
+from onebaton.usecases.shared.change.change import Change, begin_change
+from onebaton.usecases.shared.observation import observe_zone_or_nodes
+from onebaton.usecases.shared.target.overlay import check_against_image
 
 
 def bootstrap(context: Context) -> ReportView:

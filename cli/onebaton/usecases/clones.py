@@ -6,7 +6,11 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from onebaton.clone.clone import (
+from onebaton.context.context import Context
+from onebaton.core.errors import RefusedError, UsageError
+from onebaton.core.model.node import ClonePhase, Node
+from onebaton.core.util.signals import as_one_step
+from onebaton.maintenance.clone.clone import (
     NOTE,
     PREFIX,
     PRODUCTION_FILE,
@@ -16,13 +20,9 @@ from onebaton.clone.clone import (
     noted,
     remembered,
 )
-from onebaton.context.context import Context
-from onebaton.errors import RefusedError, UsageError
-from onebaton.model.node import ClonePhase, Node
-from onebaton.report.status import ClonesView, CloneView, clone_row
+from onebaton.output.report.status import ClonesView, CloneView, clone_row
 from onebaton.usecases import cloning
 from onebaton.usecases.cloning import CloneRequest
-from onebaton.util.signals import as_one_step
 
 __all__ = ["CloneRequest"]
 

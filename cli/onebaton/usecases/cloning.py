@@ -7,33 +7,33 @@ from dataclasses import dataclass, replace
 from ipaddress import IPv4Network
 from pathlib import Path
 
-from onebaton.backup.restore import StoredDatabase
-from onebaton.clone import clone as clones
-from onebaton.clone import scrub
-from onebaton.clone.clone import Clone, CloneBuilder
-from onebaton.clone.isolation import CloneNodes
-from onebaton.config.schema import ClonesConfig
-from onebaton.config.types import Name, duration_s, find_problem
-from onebaton.config.yaml_file import written
 from onebaton.context.context import Context
-from onebaton.errors import OnebatonError, RefusedError, UnavailableError, UsageError
-from onebaton.model.node import ClonePhase, SshTarget
-from onebaton.model.secret import Secret
-from onebaton.model.unknown_series import describe_unknown_series
-from onebaton.model.world import World
-from onebaton.node.database.mariadb import NodeDatabase
-from onebaton.node.seeding.seed_pipes import Dump, DumpFile
-from onebaton.platform.factory import KNOWN_HOSTS
-from onebaton.report.status import CloneView, clone_row
-from onebaton.rollout.observed import choose_source
-from onebaton.rollout.steps.step import Stopwatch
-from onebaton.series.catalogue import is_older_series, series_of
+from onebaton.core.config.schema import ClonesConfig
+from onebaton.core.config.types import Name, duration_s, find_problem
+from onebaton.core.config.yaml_file import written
+from onebaton.core.errors import OnebatonError, RefusedError, UnavailableError, UsageError
+from onebaton.core.model.node import ClonePhase, SshTarget
+from onebaton.core.model.secret import Secret
+from onebaton.core.model.unknown_series import describe_unknown_series
+from onebaton.core.model.world import World
+from onebaton.core.series.catalogue import is_older_series, series_of
+from onebaton.machines.node.database.mariadb import NodeDatabase
+from onebaton.machines.node.seeding.seed_pipes import Dump, DumpFile
+from onebaton.machines.platform.factory import KNOWN_HOSTS
+from onebaton.maintenance.backup.restore import StoredDatabase
+from onebaton.maintenance.clone import clone as clones
+from onebaton.maintenance.clone import scrub
+from onebaton.maintenance.clone.clone import Clone, CloneBuilder
+from onebaton.maintenance.clone.isolation import CloneNodes
+from onebaton.output.report.status import CloneView, clone_row
+from onebaton.upgrade.rollout.observed import choose_source
+from onebaton.upgrade.rollout.steps.step import Stopwatch
 from onebaton.usecases.backup import choose_backup
 from onebaton.usecases.bake import bake_while_locked
 from onebaton.usecases.bootstrap import complete_zone
-from onebaton.workflows.change.change import begin_change, make_step_context, require_no_clone
-from onebaton.workflows.observation import observe, observe_once
-from onebaton.workflows.target.target import Target
+from onebaton.usecases.shared.change.change import begin_change, make_step_context, require_no_clone
+from onebaton.usecases.shared.observation import observe, observe_once
+from onebaton.usecases.shared.target.target import Target
 
 PASSWORD_BYTES = 24
 #: ``onebaton clone NAME`` could not create a clone with the name of a subcommand.
@@ -283,7 +283,7 @@ def _open_source(context: Context, clone: Clone, world: World | None) -> Iterato
     elif "://" not in clone.dump:
         yield DumpFile(Path(clone.dump))
     else:
-        from onebaton.state.s3 import fetch
+        from onebaton.core.state.s3 import fetch
 
         config = context.config
         fetched = config.clones_directory / clone.name / f"fetched-{clone.dump.rpartition('/')[2]}"

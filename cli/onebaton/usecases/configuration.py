@@ -4,27 +4,27 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from onebaton.config.base import check_base
-from onebaton.config.checkout import Checkout
-from onebaton.config.gitignore import ignore_private_files
-from onebaton.config.load import load, schema
-from onebaton.config.pinning import PACKAGES, REQUIREMENTS, is_operators_own
-from onebaton.config.pipeline import fit_pipeline, write_pipeline
-from onebaton.config.release_urls import is_series
-from onebaton.config.repository import RepositoryConfig
-from onebaton.config.schema import ModuleConfig
-from onebaton.config.starter import Choices, choose_repository, write_config, write_module
-from onebaton.config.types import secrets_in
-from onebaton.config.workflow_files import System
-from onebaton.configuration.overlay.directory import read_overlay
 from onebaton.context.local import SystemClock
-from onebaton.errors import UsageError
-from onebaton.image.releases import find_newest
-from onebaton.options import Options
-from onebaton.platform.factory import make_module_platform
-from onebaton.report.console import open_reporter
-from onebaton.state.secrets import withhold_secret_env
-from onebaton.workflows.target.series import resolve_series
+from onebaton.core.config.base import check_base
+from onebaton.core.config.checkout import Checkout
+from onebaton.core.config.gitignore import ignore_private_files
+from onebaton.core.config.load import load, schema
+from onebaton.core.config.pinning import PACKAGES, REQUIREMENTS, is_operators_own
+from onebaton.core.config.pipeline import fit_pipeline, write_pipeline
+from onebaton.core.config.release_urls import is_series
+from onebaton.core.config.repository import RepositoryConfig
+from onebaton.core.config.schema import ModuleConfig
+from onebaton.core.config.starter import Choices, choose_repository, write_config, write_module
+from onebaton.core.config.types import secrets_in
+from onebaton.core.config.workflow_files import System
+from onebaton.core.errors import UsageError
+from onebaton.core.options import Options
+from onebaton.core.state.secrets import withhold_secret_env
+from onebaton.machines.image.releases import find_newest
+from onebaton.machines.node_files.overlay.directory import read_overlay
+from onebaton.machines.platform.factory import make_module_platform
+from onebaton.output.report.console import open_reporter
+from onebaton.usecases.shared.target.series import resolve_series
 
 __all__ = ["Choices", "schema"]
 

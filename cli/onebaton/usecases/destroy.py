@@ -1,12 +1,12 @@
 """``destroy``: destroys all nodes, and forgets what was recorded about them."""
 
-from onebaton.backup.backup import latest
-from onebaton.backup.restore import restore_note
 from onebaton.context.context import Context
-from onebaton.errors import OnebatonError, RefusedError
-from onebaton.model.cutover import CutoverState
-from onebaton.workflows.change.change import begin_change
-from onebaton.workflows.observation import observe_once
+from onebaton.core.errors import OnebatonError, RefusedError
+from onebaton.core.model.cutover import CutoverState
+from onebaton.maintenance.backup.backup import latest
+from onebaton.maintenance.backup.restore import restore_note
+from onebaton.usecases.shared.change.change import begin_change
+from onebaton.usecases.shared.observation import observe_once
 
 
 def destroy_zone(context: Context) -> str:

@@ -2,26 +2,26 @@
 
 from dataclasses import replace
 
+from onebaton.checks.health.coverage import list_unchecked
+from onebaton.checks.health.doctor import DoctorView, diagnose
 from onebaton.context.context import Context
-from onebaton.errors import ConfigError, OnebatonError, RefusedError
-from onebaton.health.coverage import list_unchecked
-from onebaton.health.doctor import DoctorView, diagnose
-from onebaton.hypervisors.upgrade import can_reach_hosts
-from onebaton.localfiles.problems import list_findings
-from onebaton.localfiles.surveying import Machines
-from onebaton.model.facts import Unknown
-from onebaton.model.finding import BlockedError, Finding
-from onebaton.model.references import Reference
-from onebaton.model.world import World
-from onebaton.node.access.answers import query_each
-from onebaton.operations.model import Origin
-from onebaton.rollout.steps.step import leader_of
+from onebaton.core.errors import ConfigError, OnebatonError, RefusedError
+from onebaton.core.model.facts import Unknown
+from onebaton.core.model.finding import BlockedError, Finding
+from onebaton.core.model.references import Reference
+from onebaton.core.model.world import World
+from onebaton.machines.node.access.answers import query_each
+from onebaton.maintenance.hypervisors.upgrade import can_reach_hosts
+from onebaton.upgrade.operations.model import Origin
+from onebaton.upgrade.rollout.steps.step import leader_of
 from onebaton.usecases.rollback_check import look_for_obstacles
-from onebaton.workflows.hypervisors.run import observe_hosts
-from onebaton.workflows.observation import observe
-from onebaton.workflows.planning.check_inputs import collect_inputs
-from onebaton.workflows.planning.plan import plan_steps, require_platform
-from onebaton.workflows.target.target import Target
+from onebaton.usecases.shared.hypervisors.run import observe_hosts
+from onebaton.usecases.shared.observation import observe
+from onebaton.usecases.shared.planning.check_inputs import collect_inputs
+from onebaton.usecases.shared.planning.plan import plan_steps, require_platform
+from onebaton.usecases.shared.target.target import Target
+from onebaton.zone.localfiles.problems import list_findings
+from onebaton.zone.localfiles.surveying import Machines
 
 
 def examine(context: Context, *, window_s: float) -> DoctorView:

@@ -4,22 +4,22 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 
-from onebaton.configuration.overlay.fetch import ServerFiles
-from onebaton.configuration.overlay.secret_scanner import SecretScanner
+from onebaton.checks.health import drift
 from onebaton.context.context import Context
-from onebaton.errors import OnebatonError, RefusedError
-from onebaton.health import drift
-from onebaton.hypervisors.record import Records
-from onebaton.model.world import World
-from onebaton.node.inspection.facts import Configurations
-from onebaton.util.lists import grouped, name_some
-from onebaton.workflows.observation import observe, survey_cloud
-from onebaton.workflows.planning.check_inputs import find_undecided
-from onebaton.workflows.target.outdated import find_unbaked
-from onebaton.workflows.target.overlay import add_edits, has_overlay, read_servers
-from onebaton.workflows.target.own_secrets import make_scanner
-from onebaton.workflows.target.renewal import plan_renewal
-from onebaton.workflows.target.target import Target
+from onebaton.core.errors import OnebatonError, RefusedError
+from onebaton.core.model.world import World
+from onebaton.core.util.lists import grouped, name_some
+from onebaton.machines.node.inspection.facts import Configurations
+from onebaton.machines.node_files.overlay.fetch import ServerFiles
+from onebaton.machines.node_files.overlay.secret_scanner import SecretScanner
+from onebaton.maintenance.hypervisors.record import Records
+from onebaton.usecases.shared.observation import observe, survey_cloud
+from onebaton.usecases.shared.planning.check_inputs import find_undecided
+from onebaton.usecases.shared.target.outdated import find_unbaked
+from onebaton.usecases.shared.target.overlay import add_edits, has_overlay, read_servers
+from onebaton.usecases.shared.target.own_secrets import make_scanner
+from onebaton.usecases.shared.target.renewal import plan_renewal
+from onebaton.usecases.shared.target.target import Target
 
 #: Deadline of a call to an address where no server should answer, in seconds.
 STRANGER_S = 2.0

@@ -3,24 +3,24 @@
 import contextlib
 from functools import partial
 
-from onebaton.backup.backup import Backup
-from onebaton.clone.clone import CloneBuilder, noted
 from onebaton.context.context import Context
-from onebaton.errors import OnebatonError, StepFailedError, UnavailableError
-from onebaton.model.world import World
-from onebaton.node.database.digests import contents_of
-from onebaton.node.database.mariadb import NodeDatabase
-from onebaton.node.raft import parity, raft_log
-from onebaton.rehearsal.rehearse import unanswered
-from onebaton.rollout.observed import choose_source
-from onebaton.rollout.steps.proof import require_parity_after_catch_up
-from onebaton.rollout.steps.step import leader_of
-from onebaton.templates import moment
+from onebaton.core.errors import OnebatonError, StepFailedError, UnavailableError
+from onebaton.core.model.world import World
+from onebaton.core.templates import moment
+from onebaton.machines.node.database.digests import contents_of
+from onebaton.machines.node.database.mariadb import NodeDatabase
+from onebaton.machines.node.raft import parity, raft_log
+from onebaton.maintenance.backup.backup import Backup
+from onebaton.maintenance.clone.clone import CloneBuilder, noted
+from onebaton.upgrade.rehearsal.rehearse import unanswered
+from onebaton.upgrade.rollout.observed import choose_source
+from onebaton.upgrade.rollout.steps.proof import require_parity_after_catch_up
+from onebaton.upgrade.rollout.steps.step import leader_of
 from onebaton.usecases.backup import choose_backup, note_backup, open_disks
 from onebaton.usecases.clones import create_clone, remove_clone
 from onebaton.usecases.cloning import CloneRequest
-from onebaton.workflows.change.change import make_step_context
-from onebaton.workflows.observation import observe
+from onebaton.usecases.shared.change.change import make_step_context
+from onebaton.usecases.shared.observation import observe
 
 CLONE = "drill"
 

@@ -3,10 +3,10 @@
 import shlex
 from collections.abc import Sequence
 
-from onebaton import shell
 from onebaton.context.context import Context
-from onebaton.errors import UnavailableError
-from onebaton.workflows.observation import find_machines, select_machines
+from onebaton.core import shell
+from onebaton.core.errors import UnavailableError
+from onebaton.usecases.shared.observation import find_machines, select_machines
 
 
 def execute(context: Context, words: Sequence[str], node: str | None, *, as_root: bool) -> int:
@@ -20,5 +20,5 @@ def execute(context: Context, words: Sequence[str], node: str | None, *, as_root
         )
     command = shlex.join(words or ["bash", "--login"])
     if not as_root:
-        command = shell.script("node/access/run_command.sh", words=command)
+        command = shell.script("machines/node/access/run_command.sh", words=command)
     return context.ssh.attach(host, command)

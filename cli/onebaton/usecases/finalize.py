@@ -4,17 +4,17 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from onebaton.context.context import Context
-from onebaton.cutover.finalize import describe_foreign_machines, plan_finalize
-from onebaton.hypervisors.model import Machine
-from onebaton.model.world import World
-from onebaton.node.access.names import resolve_locally
-from onebaton.rollout.plan import Plan
-from onebaton.rollout.steps.provision import Destroy
-from onebaton.rollout.steps.step import leader_of
-from onebaton.views import ReportView
-from onebaton.workflows.change.change import begin_change
-from onebaton.workflows.hypervisors.run import HostRun, observe_hosts, require_window
-from onebaton.workflows.observation import observe
+from onebaton.core.model.world import World
+from onebaton.core.views import ReportView
+from onebaton.machines.node.access.names import resolve_locally
+from onebaton.maintenance.hypervisors.model import Machine
+from onebaton.upgrade.cutover.finalize import describe_foreign_machines, plan_finalize
+from onebaton.upgrade.rollout.plan import Plan
+from onebaton.upgrade.rollout.steps.provision import Destroy
+from onebaton.upgrade.rollout.steps.step import leader_of
+from onebaton.usecases.shared.change.change import begin_change
+from onebaton.usecases.shared.hypervisors.run import HostRun, observe_hosts, require_window
+from onebaton.usecases.shared.observation import observe
 
 
 def finalize(context: Context) -> ReportView:

@@ -3,12 +3,12 @@
 from collections.abc import Iterator, Sequence
 
 from onebaton.context.context import Context
-from onebaton.errors import OnebatonError, RefusedError
-from onebaton.model.node import SshTarget
-from onebaton.node.migration.repair import by_subject, subject_of
-from onebaton.util.plural import plural
-from onebaton.workflows.change.change import begin_change
-from onebaton.workflows.observation import observe
+from onebaton.core.errors import OnebatonError, RefusedError
+from onebaton.core.model.node import SshTarget
+from onebaton.core.util.plural import plural
+from onebaton.machines.node.migration.repair import by_subject, subject_of
+from onebaton.usecases.shared.change.change import begin_change
+from onebaton.usecases.shared.observation import observe
 
 #: How many findings a rollout's report names.
 NAMED = 5

@@ -4,30 +4,30 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import onebaton
+from onebaton.checks.health.hypervisor_checks import find_removed_drivers
 from onebaton.context.context import Context
-from onebaton.errors import UsageError
-from onebaton.health.hypervisor_checks import find_removed_drivers
-from onebaton.hypervisors.status import HostsView, describe_hosts
-from onebaton.hypervisors.step import as_transitions
-from onebaton.hypervisors.upgrade import FleetUpgrade
-from onebaton.model.finding import Finding
-from onebaton.model.unknown_series import check_series
-from onebaton.model.world import World
-from onebaton.options import HostRequest
-from onebaton.planner import PlanView, describe_step
-from onebaton.review import plan_file
-from onebaton.review.artefact import HostsArtefact, PlanOptions
-from onebaton.review.use import HostsGuard
-from onebaton.rollout.steps.step import leader_of
-from onebaton.series.versions import numbers_of
-from onebaton.util.plural import plural
-from onebaton.views import ReportView
-from onebaton.workflows.change.change import begin_change, require_no_clone
-from onebaton.workflows.hypervisors.run import HostRun, list_host_warnings, observe_hosts
-from onebaton.workflows.losses import suggesting_settings
-from onebaton.workflows.observation import observe
-from onebaton.workflows.planning.plan import HOUR_S, read_key, read_settings
-from onebaton.workflows.planning.review import NoGuard, require_trusted, use_plan_options
+from onebaton.core.errors import UsageError
+from onebaton.core.model.finding import Finding
+from onebaton.core.model.unknown_series import check_series
+from onebaton.core.model.world import World
+from onebaton.core.options import HostRequest
+from onebaton.core.series.versions import numbers_of
+from onebaton.core.util.plural import plural
+from onebaton.core.views import ReportView
+from onebaton.maintenance.hypervisors.status import HostsView, describe_hosts
+from onebaton.maintenance.hypervisors.step import as_transitions
+from onebaton.maintenance.hypervisors.upgrade import FleetUpgrade
+from onebaton.output.review import plan_file
+from onebaton.output.review.artefact import HostsArtefact, PlanOptions
+from onebaton.output.review.use import HostsGuard
+from onebaton.upgrade.planner import PlanView, describe_step
+from onebaton.upgrade.rollout.steps.step import leader_of
+from onebaton.usecases.shared.change.change import begin_change, require_no_clone
+from onebaton.usecases.shared.hypervisors.run import HostRun, list_host_warnings, observe_hosts
+from onebaton.usecases.shared.losses import suggesting_settings
+from onebaton.usecases.shared.observation import observe
+from onebaton.usecases.shared.planning.plan import HOUR_S, read_key, read_settings
+from onebaton.usecases.shared.planning.review import NoGuard, require_trusted, use_plan_options
 
 PLAN, UPGRADE = "hypervisors plan", "hypervisors upgrade"
 

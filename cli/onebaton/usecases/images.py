@@ -2,18 +2,18 @@
 
 from dataclasses import asdict
 
-from onebaton.config.schema import ModuleConfig
-from onebaton.config.types import Name, find_problem
 from onebaton.context.context import Context
-from onebaton.errors import UsageError
-from onebaton.image.catalogue import ImageRow, ImageView, Pruning, plan_pruning
-from onebaton.model.cutover import CutoverState
-from onebaton.model.image import Image, Schema
-from onebaton.platform.module import describe_external_image
+from onebaton.core.config.schema import ModuleConfig
+from onebaton.core.config.types import Name, find_problem
+from onebaton.core.errors import UsageError
+from onebaton.core.model.cutover import CutoverState
+from onebaton.core.model.image import Image, Schema
+from onebaton.machines.image.catalogue import ImageRow, ImageView, Pruning, plan_pruning
+from onebaton.machines.platform.module import describe_external_image
 from onebaton.usecases.clones import list_nodes_of_clones
-from onebaton.workflows.change.change import require_no_clone
-from onebaton.workflows.target.locked import ImageLock
-from onebaton.workflows.target.target import list_running_images, read_revoked
+from onebaton.usecases.shared.change.change import require_no_clone
+from onebaton.usecases.shared.target.locked import ImageLock
+from onebaton.usecases.shared.target.target import list_running_images, read_revoked
 
 
 def list_images(context: Context, images: tuple[Image, ...] = ()) -> tuple[ImageRow, ...]:

@@ -3,12 +3,12 @@
 import time
 from collections.abc import Iterable, Iterator, Sequence
 
-from onebaton.config.types import duration_s
 from onebaton.context.context import Context
-from onebaton.errors import UsageError
-from onebaton.model.node import SshTarget
-from onebaton.node.service.oned_log import LogLine, read_logs
-from onebaton.workflows.observation import find_machines, select_machines
+from onebaton.core.config.types import duration_s
+from onebaton.core.errors import UsageError
+from onebaton.core.model.node import SshTarget
+from onebaton.machines.node.service.oned_log import LogLine, read_logs
+from onebaton.usecases.shared.observation import find_machines, select_machines
 
 
 def stream_logs(

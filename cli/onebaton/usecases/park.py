@@ -1,13 +1,18 @@
 """``park`` and ``unpark``: take a server out of service, and return it. Any image will do."""
 
 from onebaton.context.context import Context
-from onebaton.errors import UsageError
-from onebaton.rollout.repair import find_member
-from onebaton.views import ReportView
-from onebaton.workflows.change.change import begin_change
-from onebaton.workflows.observation import observe
-from onebaton.workflows.servers import find_switchover, make_planner, park_server, unpark_server
-from onebaton.workflows.target.target import Target
+from onebaton.core.errors import UsageError
+from onebaton.core.views import ReportView
+from onebaton.upgrade.rollout.repair import find_member
+from onebaton.usecases.shared.change.change import begin_change
+from onebaton.usecases.shared.observation import observe
+from onebaton.usecases.shared.servers import (
+    find_switchover,
+    make_planner,
+    park_server,
+    unpark_server,
+)
+from onebaton.usecases.shared.target.target import Target
 
 
 def park(context: Context, node: str) -> ReportView:

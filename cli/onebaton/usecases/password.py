@@ -4,20 +4,27 @@ from collections.abc import Iterator
 from functools import partial
 from secrets import token_hex
 
-from onebaton.concurrency.parallel import on_all, on_each
 from onebaton.context.context import Context
-from onebaton.cutover.finalize import kept_generation
-from onebaton.errors import RefusedError
-from onebaton.model.finding import Finding, refuse_if_any
-from onebaton.model.secret import Secret
-from onebaton.model.world import Health, World
-from onebaton.passwords import steps
-from onebaton.passwords.model import USERS, Account, Login, UserName, digest_of, require_valid
-from onebaton.rollout.plan import Plan, Transition
-from onebaton.rollout.steps.step import Step
-from onebaton.views import ClosingNote, ReportView
-from onebaton.workflows.change.change import Change, begin_change
-from onebaton.workflows.observation import observe
+from onebaton.core.concurrency.parallel import on_all, on_each
+from onebaton.core.errors import RefusedError
+from onebaton.core.model.finding import Finding, refuse_if_any
+from onebaton.core.model.secret import Secret
+from onebaton.core.model.world import Health, World
+from onebaton.core.views import ClosingNote, ReportView
+from onebaton.maintenance.passwords import steps
+from onebaton.maintenance.passwords.model import (
+    USERS,
+    Account,
+    Login,
+    UserName,
+    digest_of,
+    require_valid,
+)
+from onebaton.upgrade.cutover.finalize import kept_generation
+from onebaton.upgrade.rollout.plan import Plan, Transition
+from onebaton.upgrade.rollout.steps.step import Step
+from onebaton.usecases.shared.change.change import Change, begin_change
+from onebaton.usecases.shared.observation import observe
 
 _QUESTIONS = {
     "oneadmin": "give oneadmin the password in zone.credentials.password, and revoke its tokens",

@@ -4,24 +4,24 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from onebaton.context.context import Context
-from onebaton.cutover.rules import NEEDS_REHEARSAL
-from onebaton.errors import OnebatonError, RefusedError, UsageError
-from onebaton.model.finding import BlockedError
-from onebaton.planner import PlanView, plan_roll
-from onebaton.review import plan_file
-from onebaton.review.artefact import WrittenPlan
-from onebaton.review.comment import plan_comment, refusal_comment, rollback_comment
-from onebaton.rollout.situation import Situation
+from onebaton.core.errors import OnebatonError, RefusedError, UsageError
+from onebaton.core.model.finding import BlockedError
+from onebaton.output.review import plan_file
+from onebaton.output.review.artefact import WrittenPlan
+from onebaton.output.review.comment import plan_comment, refusal_comment, rollback_comment
+from onebaton.upgrade.cutover.rules import NEEDS_REHEARSAL
+from onebaton.upgrade.planner import PlanView, plan_roll
+from onebaton.upgrade.rollout.situation import Situation
 from onebaton.usecases.background import collect_background
 from onebaton.usecases.bake import bake
 from onebaton.usecases.rehearse import rehearse
 from onebaton.usecases.revert import is_reverted, plan_revert
-from onebaton.workflows.losses import suggesting_settings
-from onebaton.workflows.observation import observe
-from onebaton.workflows.planning.plan import HOUR_S, compose_plan, read_key, show_plan
-from onebaton.workflows.planning.workloads import needs_trials
-from onebaton.workflows.target.locked import ImageLock
-from onebaton.workflows.target.target import Target
+from onebaton.usecases.shared.losses import suggesting_settings
+from onebaton.usecases.shared.observation import observe
+from onebaton.usecases.shared.planning.plan import HOUR_S, compose_plan, read_key, show_plan
+from onebaton.usecases.shared.planning.workloads import needs_trials
+from onebaton.usecases.shared.target.locked import ImageLock
+from onebaton.usecases.shared.target.target import Target
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,23 +3,23 @@
 from collections.abc import Sequence
 
 from onebaton.context.context import Context
-from onebaton.divergence.findings import check_data, require_sound_leader
-from onebaton.errors import UnavailableError
-from onebaton.localfiles.choices import Choices
-from onebaton.localfiles.surveying import Machines
-from onebaton.model.finding import refuse_if_any
-from onebaton.model.world import World
-from onebaton.operations.model import Origin
-from onebaton.rollout.gates import one_leader, quorum_holds
-from onebaton.rollout.situation import Situation
-from onebaton.rollout.steps.step import leader_of
-from onebaton.util.plural import plural
-from onebaton.views import ReportView
-from onebaton.workflows.change.change import Change, begin_change, require_no_clone
-from onebaton.workflows.observation import observe, observe_uncompared
-from onebaton.workflows.recovery.backed_up import BackedUpVersions
-from onebaton.workflows.recovery.equalize import Equalizer, parse_choices
-from onebaton.workflows.recovery.stopped_zone import start_stopped_zone
+from onebaton.core.errors import UnavailableError
+from onebaton.core.model.finding import refuse_if_any
+from onebaton.core.model.world import World
+from onebaton.core.util.plural import plural
+from onebaton.core.views import ReportView
+from onebaton.upgrade.operations.model import Origin
+from onebaton.upgrade.rollout.gates import one_leader, quorum_holds
+from onebaton.upgrade.rollout.situation import Situation
+from onebaton.upgrade.rollout.steps.step import leader_of
+from onebaton.usecases.shared.change.change import Change, begin_change, require_no_clone
+from onebaton.usecases.shared.observation import observe, observe_uncompared
+from onebaton.usecases.shared.recovery.backed_up import BackedUpVersions
+from onebaton.usecases.shared.recovery.equalize import Equalizer, parse_choices
+from onebaton.usecases.shared.recovery.stopped_zone import start_stopped_zone
+from onebaton.zone.divergence.findings import check_data, require_sound_leader
+from onebaton.zone.localfiles.choices import Choices
+from onebaton.zone.localfiles.surveying import Machines
 
 
 def recover(

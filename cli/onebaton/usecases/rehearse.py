@@ -3,29 +3,29 @@
 from dataclasses import replace
 from functools import partial
 
-from onebaton.clone.clone import find_clones
+from onebaton.checks.health.check import CloudInputs
+from onebaton.checks.health.doctor import judge_cloud
+from onebaton.checks.health.fault_checks import list_client_changes
 from onebaton.context.context import Context
-from onebaton.definition.records import digest_overlay
-from onebaton.errors import OnebatonError, RefusedError, UsageError
-from onebaton.health.check import CloudInputs
-from onebaton.health.doctor import judge_cloud
-from onebaton.health.fault_checks import list_client_changes
-from onebaton.model.finding import Finding, refuse_if_any
-from onebaton.model.losses import offer_losses
-from onebaton.model.node import ClonePhase, SshTarget
-from onebaton.rehearsal.isolation import pack_isolation
-from onebaton.rehearsal.rehearse import Rehearsal, key_of, save_rehearsal
-from onebaton.rollout.steps.step import Stopwatch
+from onebaton.core.errors import OnebatonError, RefusedError, UsageError
+from onebaton.core.model.finding import Finding, refuse_if_any
+from onebaton.core.model.losses import offer_losses
+from onebaton.core.model.node import ClonePhase, SshTarget
+from onebaton.core.views import RehearsalView, WorkloadsView
+from onebaton.machines.definition.records import digest_overlay
+from onebaton.maintenance.clone.clone import find_clones
+from onebaton.upgrade.rehearsal.isolation import pack_isolation
+from onebaton.upgrade.rehearsal.rehearse import Rehearsal, key_of, save_rehearsal
+from onebaton.upgrade.rollout.steps.step import Stopwatch
+from onebaton.upgrade.trials.findings import list_refusals
 from onebaton.usecases.clones import create_clone, remove_clone
 from onebaton.usecases.cloning import CloneRequest
 from onebaton.usecases.rollout import roll_out
-from onebaton.views import RehearsalView, WorkloadsView
-from onebaton.workflows.change.change import begin_change, make_step_context, name_run
-from onebaton.workflows.losses import suggest_settings, suggesting_settings
-from onebaton.workflows.observation import observe
-from onebaton.workflows.planning.check_inputs import collect_cloud_inputs
-from onebaton.workflows.target.overlay import check_against_image
-from onebaton.workloads.findings import list_refusals
+from onebaton.usecases.shared.change.change import begin_change, make_step_context, name_run
+from onebaton.usecases.shared.losses import suggest_settings, suggesting_settings
+from onebaton.usecases.shared.observation import observe
+from onebaton.usecases.shared.planning.check_inputs import collect_cloud_inputs
+from onebaton.usecases.shared.target.overlay import check_against_image
 
 #: Name of a clone that is created for one rehearsal.
 TEMPORARY = "for-rehearsal"

@@ -6,21 +6,21 @@ from dataclasses import replace
 from functools import partial
 
 from onebaton.context.context import Context
-from onebaton.errors import RefusedError
-from onebaton.model.federation import warn_of_repeated_deletion
-from onebaton.model.world import Health, World
-from onebaton.rollout.desired import DesiredState, Replacement
-from onebaton.rollout.lost import is_left_to_rollout, plan_removal
-from onebaton.rollout.plan import Plan
-from onebaton.rollout.repair import begin_replacement, find_member, plan_replace, size_of
-from onebaton.rollout.steps.provision import Destroy
-from onebaton.rollout.steps.retire import Discard, Fence
-from onebaton.rollout.steps.step import REPLAN_REMEDY, Step
-from onebaton.views import ReportView
-from onebaton.workflows.change.change import Change, begin_change
-from onebaton.workflows.observation import observe
-from onebaton.workflows.servers import recount_servers
-from onebaton.workflows.target.target import Target, find_present_image
+from onebaton.core.errors import RefusedError
+from onebaton.core.model.federation import warn_of_repeated_deletion
+from onebaton.core.model.world import Health, World
+from onebaton.core.views import ReportView
+from onebaton.upgrade.rollout.desired import DesiredState, Replacement
+from onebaton.upgrade.rollout.lost import is_left_to_rollout, plan_removal
+from onebaton.upgrade.rollout.plan import Plan
+from onebaton.upgrade.rollout.repair import begin_replacement, find_member, plan_replace, size_of
+from onebaton.upgrade.rollout.steps.provision import Destroy
+from onebaton.upgrade.rollout.steps.retire import Discard, Fence
+from onebaton.upgrade.rollout.steps.step import REPLAN_REMEDY, Step
+from onebaton.usecases.shared.change.change import Change, begin_change
+from onebaton.usecases.shared.observation import observe
+from onebaton.usecases.shared.servers import recount_servers
+from onebaton.usecases.shared.target.target import Target, find_present_image
 
 
 def replace_node(context: Context, node: str) -> ReportView:

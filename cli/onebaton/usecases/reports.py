@@ -3,9 +3,9 @@
 from pathlib import Path
 
 from onebaton.context.context import Context
-from onebaton.errors import UsageError, writing
-from onebaton.report import kept
-from onebaton.views import ReportView
+from onebaton.core.errors import UsageError, writing
+from onebaton.core.views import ReportView
+from onebaton.output.report import kept
 
 
 def read_report(

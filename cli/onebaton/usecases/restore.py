@@ -4,43 +4,47 @@ import json
 from contextlib import ExitStack
 from dataclasses import replace
 
-from onebaton import shell
-from onebaton.backup import restore
-from onebaton.backup.backup import PLACE_FILE, SERVERS_FILE, Backup, latest, place_of
-from onebaton.backup.catalogue import Catalogue
-from onebaton.backup.disks import DiskStore
-from onebaton.backup.restore import RestoreRecord, restore_note
-from onebaton.config.schema import ModuleConfig
-from onebaton.configuration.edits import PASSED_ON_PATTERN
 from onebaton.context.context import Context
-from onebaton.errors import OnebatonError, RefusedError, UnavailableError, UsageError
-from onebaton.localfiles.surveying import Machines
-from onebaton.model.finding import refuse_if_any
-from onebaton.model.image import Image
-from onebaton.model.node import NodeState, SshTarget
-from onebaton.model.unknown_series import check_series
-from onebaton.model.world import World
-from onebaton.node.drivers.stale_database import LOST_IDS, ask_hypervisors, compare_placements
-from onebaton.node.files import read_files
-from onebaton.operations.record import RecoveryRecord
-from onebaton.ports import ZoneApi
-from onebaton.rollback.databases import protecting
-from onebaton.rollback.databases.old_databases import OldDatabases
-from onebaton.rollout.steps.provision import Provision
-from onebaton.rollout.steps.step import run_step
-from onebaton.templates import moment
+from onebaton.core import shell
+from onebaton.core.config.schema import ModuleConfig
+from onebaton.core.errors import OnebatonError, RefusedError, UnavailableError, UsageError
+from onebaton.core.model.finding import refuse_if_any
+from onebaton.core.model.image import Image
+from onebaton.core.model.node import NodeState, SshTarget
+from onebaton.core.model.unknown_series import check_series
+from onebaton.core.model.world import World
+from onebaton.core.ports import ZoneApi
+from onebaton.core.templates import moment
+from onebaton.core.util.lists import name_some
+from onebaton.core.views import ReportView
+from onebaton.machines.node.drivers.stale_database import (
+    LOST_IDS,
+    ask_hypervisors,
+    compare_placements,
+)
+from onebaton.machines.node.files import read_files
+from onebaton.machines.node_files.edits import PASSED_ON_PATTERN
+from onebaton.maintenance.backup import restore
+from onebaton.maintenance.backup.backup import PLACE_FILE, SERVERS_FILE, Backup, latest, place_of
+from onebaton.maintenance.backup.catalogue import Catalogue
+from onebaton.maintenance.backup.disks import DiskStore
+from onebaton.maintenance.backup.restore import RestoreRecord, restore_note
+from onebaton.upgrade.operations.record import RecoveryRecord
+from onebaton.upgrade.rollback.databases import protecting
+from onebaton.upgrade.rollback.databases.old_databases import OldDatabases
+from onebaton.upgrade.rollout.steps.provision import Provision
+from onebaton.upgrade.rollout.steps.step import run_step
 from onebaton.usecases.backup import choose_backup, open_disks, read_backups
 from onebaton.usecases.bootstrap import complete_zone
-from onebaton.util.lists import name_some
-from onebaton.views import ReportView
-from onebaton.workflows.change.change import (
+from onebaton.usecases.shared.change.change import (
     Change,
     begin_change,
     make_step_context,
     require_no_clone,
 )
-from onebaton.workflows.observation import observe
-from onebaton.workflows.recovery.backed_up import BackedUpVersions
+from onebaton.usecases.shared.observation import observe
+from onebaton.usecases.shared.recovery.backed_up import BackedUpVersions
+from onebaton.zone.localfiles.surveying import Machines
 
 
 def restore_zone(context: Context, name: str | None, gone: str | None) -> ReportView:
@@ -193,7 +197,7 @@ def _protect(context: Context, host: SshTarget) -> tuple[str, ...]:
     ssh, name = context.ssh, context.config.database.name
     context.reporter.progress("asking the hypervisors which virtual machines they have")
     seen = ask_hypervisors(ssh, host, name)
-    script = shell.script("node/database/write_session.sh", database=name)
+    script = shell.script("machines/node/database/write_session.sh", database=name)
     with ExitStack() as closing:
         # The other servers are seeded from this database, so they need no log record.
         database = OldDatabases(ssh, [host], script, closing, has_log=False)

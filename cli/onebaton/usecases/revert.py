@@ -2,19 +2,19 @@
 
 import onebaton
 from onebaton.context.context import Context
-from onebaton.model.cutover import CutoverState
-from onebaton.planner import PlanView, describe_step
-from onebaton.review.artefact import PlanOptions, RollbackArtefact
-from onebaton.review.plan_file import PlanFile
-from onebaton.review.use import RollbackGuard
-from onebaton.rollback.plan import plan_rollback, require_possible
-from onebaton.rollback.refusals import refuse_obstacles
+from onebaton.core.model.cutover import CutoverState
+from onebaton.core.views import ReportView
+from onebaton.output.review.artefact import PlanOptions, RollbackArtefact
+from onebaton.output.review.plan_file import PlanFile
+from onebaton.output.review.use import RollbackGuard
+from onebaton.upgrade.planner import PlanView, describe_step
+from onebaton.upgrade.rollback.plan import plan_rollback, require_possible
+from onebaton.upgrade.rollback.refusals import refuse_obstacles
 from onebaton.usecases.rollback import roll_back
 from onebaton.usecases.rollback_check import find_obstacles
-from onebaton.views import ReportView
-from onebaton.workflows.observation import observe
-from onebaton.workflows.planning.plan import HOUR_S, read_settings
-from onebaton.workflows.planning.review import require_trusted, use_plan_options
+from onebaton.usecases.shared.observation import observe
+from onebaton.usecases.shared.planning.plan import HOUR_S, read_settings
+from onebaton.usecases.shared.planning.review import require_trusted, use_plan_options
 
 
 def is_reverted(context: Context) -> bool:

@@ -3,44 +3,45 @@
 from collections.abc import Collection, Sequence
 from functools import partial
 
-from onebaton.concurrency.parallel import in_background
 from onebaton.context.context import Context
 from onebaton.context.local import Confirm
-from onebaton.errors import RefusedError, UsageError
-from onebaton.hypervisors.record import Records
-from onebaton.model.cutover import CutoverRecord, CutoverState, RollbackMethod
-from onebaton.model.finding import Finding
-from onebaton.model.node import SshTarget
-from onebaton.model.world import World
-from onebaton.node.database.mariadb import ClientEndedError, SqlError
-from onebaton.node.migration.repair import Repaired, Row
-from onebaton.operations.record import RecoveryRecord
-from onebaton.review.use import RollbackGuard
-from onebaton.rollback import losses, refusals
-from onebaton.rollback.keep_writes import KeepWrites
-from onebaton.rollback.methods import (
-    DiscardWrites,
-    Method,
-    is_undecided,
-)
-from onebaton.rollback.plan import (
+from onebaton.core.concurrency.parallel import in_background
+from onebaton.core.errors import RefusedError, UsageError
+from onebaton.core.model.cutover import CutoverRecord, CutoverState, RollbackMethod
+from onebaton.core.model.finding import Finding
+from onebaton.core.model.node import SshTarget
+from onebaton.core.model.world import World
+from onebaton.core.views import ClosingNote, ReportView
+from onebaton.machines.node.database.mariadb import ClientEndedError, SqlError
+from onebaton.machines.node.migration.repair import Repaired, Row
+from onebaton.maintenance.hypervisors.record import Records
+from onebaton.output.review.use import RollbackGuard
+from onebaton.upgrade.operations.record import RecoveryRecord
+from onebaton.upgrade.rollback import losses, refusals
+from onebaton.upgrade.rollback.keep_writes import KeepWrites
+from onebaton.upgrade.rollback.methods import DiscardWrites, Method, is_undecided
+from onebaton.upgrade.rollback.plan import (
     choose_rollback,
     plan_return,
     plan_rollback,
     require_possible,
 )
-from onebaton.rollback.sides import find_sides, may_have_served, old_machines
-from onebaton.rollback.undo import ReturnToNew, close_decision, has_open_decision, is_to_be_undone
-from onebaton.rollout.plan import Plan
+from onebaton.upgrade.rollback.sides import find_sides, may_have_served, old_machines
+from onebaton.upgrade.rollback.undo import (
+    ReturnToNew,
+    close_decision,
+    has_open_decision,
+    is_to_be_undone,
+)
+from onebaton.upgrade.rollout.plan import Plan
 from onebaton.usecases.rollback_check import find_obstacles, require_complete_source
-from onebaton.views import ClosingNote, ReportView
-from onebaton.workflows import old_servers
-from onebaton.workflows.change.change import Change, begin_change, make_step_context
-from onebaton.workflows.change.locking import lock_zone
-from onebaton.workflows.forecast import read_rollback_durations
-from onebaton.workflows.hypervisors.driver_sync import follow_up_drivers
-from onebaton.workflows.hypervisors.run import HostRun
-from onebaton.workflows.observation import observe
+from onebaton.usecases.shared import old_servers
+from onebaton.usecases.shared.change.change import Change, begin_change, make_step_context
+from onebaton.usecases.shared.change.locking import lock_zone
+from onebaton.usecases.shared.forecast import read_rollback_durations
+from onebaton.usecases.shared.hypervisors.driver_sync import follow_up_drivers
+from onebaton.usecases.shared.hypervisors.run import HostRun
+from onebaton.usecases.shared.observation import observe
 
 _observe = partial(observe, for_rollback=True)
 _NEXT = ClosingNote(

@@ -6,36 +6,36 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from onebaton.context.context import Context
-from onebaton.divergence.findings import describe_data, require_sound_leader
-from onebaton.errors import OnebatonError, RefusedError
-from onebaton.hypervisors.step import as_transitions
-from onebaton.hypervisors.waves import plan_after
-from onebaton.model.cutover import CutoverRecord, CutoverState
-from onebaton.model.facts import Unknown
-from onebaton.model.finding import BlockedError, Finding, Verdict, refuse_if_any
-from onebaton.model.world import World
-from onebaton.rollback import refusals
-from onebaton.rollback.checked import PassedCheck, passed_checks
-from onebaton.rollback.exemptions import exempt
-from onebaton.rollback.keep_writes import proving
-from onebaton.rollback.model import Sides
-from onebaton.rollback.plan import choose_rollback, require_possible
-from onebaton.rollback.sides import (
+from onebaton.core.errors import OnebatonError, RefusedError
+from onebaton.core.model.cutover import CutoverRecord, CutoverState
+from onebaton.core.model.facts import Unknown
+from onebaton.core.model.finding import BlockedError, Finding, Verdict, refuse_if_any
+from onebaton.core.model.world import World
+from onebaton.core.templates import moment
+from onebaton.core.util.lists import name_some
+from onebaton.core.views import RollbackView
+from onebaton.maintenance.hypervisors.step import as_transitions
+from onebaton.maintenance.hypervisors.waves import plan_after
+from onebaton.upgrade.rollback import refusals
+from onebaton.upgrade.rollback.checked import PassedCheck, passed_checks
+from onebaton.upgrade.rollback.exemptions import exempt
+from onebaton.upgrade.rollback.keep_writes import proving
+from onebaton.upgrade.rollback.model import Sides
+from onebaton.upgrade.rollback.plan import choose_rollback, require_possible
+from onebaton.upgrade.rollback.sides import (
     find_sides,
     has_new_leader,
     may_have_served,
     new_machines,
     old_machines,
 )
-from onebaton.templates import moment
-from onebaton.util.lists import name_some
-from onebaton.views import RollbackView
-from onebaton.workflows import old_servers
-from onebaton.workflows.change.change import make_step_context
-from onebaton.workflows.change.locking import lock_zone
-from onebaton.workflows.forecast import read_rollback_durations
-from onebaton.workflows.hypervisors.run import observe_hosts
-from onebaton.workflows.observation import observe
+from onebaton.usecases.shared import old_servers
+from onebaton.usecases.shared.change.change import make_step_context
+from onebaton.usecases.shared.change.locking import lock_zone
+from onebaton.usecases.shared.forecast import read_rollback_durations
+from onebaton.usecases.shared.hypervisors.run import observe_hosts
+from onebaton.usecases.shared.observation import observe
+from onebaton.zone.divergence.findings import describe_data, require_sound_leader
 
 #: How often ``status --watch`` searches the database.
 REFRESH_S = 60.0

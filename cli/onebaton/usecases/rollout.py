@@ -5,39 +5,39 @@ from dataclasses import replace
 from functools import partial
 
 from onebaton.context.context import Context
-from onebaton.cutover.cut import AbandonedCutError
-from onebaton.errors import RefusedError, UsageError
-from onebaton.planner import PlanView, plan_roll
-from onebaton.renewal.step import STEP_ID as RENEWAL
-from onebaton.report import kept
-from onebaton.report.cut import CutReport
-from onebaton.review import plan_file
-from onebaton.review.artefact import RollbackArtefact
-from onebaton.review.guard import PlanGuard
-from onebaton.rollout.interim import InterimStep
-from onebaton.rollout.observed import served_cutover
-from onebaton.rollout.plan import Plan
-from onebaton.rollout.progress import goal_of
-from onebaton.rollout.runner import Runner
-from onebaton.rollout.staging.boundaries import BeginStage, EndStage, PauseAfterStage
-from onebaton.rollout.staging.hooks import StageHooks
-from onebaton.rollout.staging.operations import WaitForOperations
-from onebaton.rollout.staging.progress import Approval, is_unfinished
-from onebaton.rollout.staging.soak import SoakZone
-from onebaton.rollout.staging.state import Staging
-from onebaton.rollout.steps.hand_over import OtherLeaderError
+from onebaton.core.errors import RefusedError, UsageError
+from onebaton.core.views import ReportView
+from onebaton.maintenance.renewal.step import STEP_ID as RENEWAL
+from onebaton.output.report import kept
+from onebaton.output.report.cut import CutReport
+from onebaton.output.review import plan_file
+from onebaton.output.review.artefact import RollbackArtefact
+from onebaton.output.review.guard import PlanGuard
+from onebaton.upgrade.cutover.cut import AbandonedCutError
+from onebaton.upgrade.planner import PlanView, plan_roll
+from onebaton.upgrade.rollout.interim import InterimStep
+from onebaton.upgrade.rollout.observed import served_cutover
+from onebaton.upgrade.rollout.plan import Plan
+from onebaton.upgrade.rollout.progress import goal_of
+from onebaton.upgrade.rollout.runner import Runner
+from onebaton.upgrade.rollout.stage_control.boundaries import BeginStage, EndStage, PauseAfterStage
+from onebaton.upgrade.rollout.stage_control.hooks import StageHooks
+from onebaton.upgrade.rollout.stage_control.operations import WaitForOperations
+from onebaton.upgrade.rollout.stage_control.progress import Approval, is_unfinished
+from onebaton.upgrade.rollout.stage_control.soak import SoakZone
+from onebaton.upgrade.rollout.stage_control.state import StageControl
+from onebaton.upgrade.rollout.steps.hand_over import OtherLeaderError
 from onebaton.usecases.fsck import repair_after_migration
 from onebaton.usecases.revert import apply_revert
-from onebaton.views import ReportView
-from onebaton.workflows.change.change import Change, begin_change
-from onebaton.workflows.hypervisors.driver_sync import follow_up_drivers
-from onebaton.workflows.hypervisors.run import HostRun
-from onebaton.workflows.losses import suggesting_settings
-from onebaton.workflows.observation import observe
-from onebaton.workflows.old_servers import read_inherited
-from onebaton.workflows.operations.steps import DeliverResults, RecoverOperations
-from onebaton.workflows.planning.plan import Decision, add_hosts, decide
-from onebaton.workflows.planning.review import (
+from onebaton.usecases.shared.change.change import Change, begin_change
+from onebaton.usecases.shared.hypervisors.driver_sync import follow_up_drivers
+from onebaton.usecases.shared.hypervisors.run import HostRun
+from onebaton.usecases.shared.losses import suggesting_settings
+from onebaton.usecases.shared.observation import observe
+from onebaton.usecases.shared.old_servers import read_inherited
+from onebaton.usecases.shared.operations.steps import DeliverResults, RecoverOperations
+from onebaton.usecases.shared.planning.plan import Decision, add_hosts, decide
+from onebaton.usecases.shared.planning.review import (
     NoGuard,
     confirm_plan,
     fetch_plan_file,
@@ -45,17 +45,17 @@ from onebaton.workflows.planning.review import (
     keep_plan_file,
     use_plan_options,
 )
-from onebaton.workflows.planning.workloads import LastTrials
-from onebaton.workflows.rollout.changes import add_changes
-from onebaton.workflows.rollout.initial_checks import InitialChecks
-from onebaton.workflows.rollout.steps import (
+from onebaton.usecases.shared.planning.workloads import LastTrials
+from onebaton.usecases.shared.rollout.changes import add_changes
+from onebaton.usecases.shared.rollout.initial_checks import InitialChecks
+from onebaton.usecases.shared.rollout.steps import (
     CheckCloud,
     RestartChangedNodes,
     UpdateNewNodes,
     UpgradeHypervisors,
 )
-from onebaton.workflows.servers import recount_servers
-from onebaton.workflows.target.renewal import plan_renewal
+from onebaton.usecases.shared.servers import recount_servers
+from onebaton.usecases.shared.target.renewal import plan_renewal
 
 
 class _SupersededError(Exception):
@@ -287,7 +287,7 @@ class Rollout:
     def _list_interim_steps(self, runner: Runner) -> Sequence[InterimStep]:
         """Everything that happens between two planned steps, in its order."""
         context, change, options = self._context, self._change, self._context.options
-        staging = Staging(
+        control = StageControl(
             runner,
             self._decision.desired,
             context.config.stages,
@@ -299,16 +299,16 @@ class Rollout:
         return (
             DeliverResults(context.driver_results),
             RecoverOperations(context, runner, change.recovery, is_early=True),
-            CheckCloud(staging, self._initial, self._hosts),
-            EndStage(staging),
-            PauseAfterStage(staging, options.until, self._numbers, finish_command),
-            SoakZone(staging),
-            BeginStage(staging),
-            RestartChangedNodes(staging, change),
+            CheckCloud(control, self._initial, self._hosts),
+            EndStage(control),
+            PauseAfterStage(control, options.until, self._numbers, finish_command),
+            SoakZone(control),
+            BeginStage(control),
+            RestartChangedNodes(control, change),
             # Only right before the leader changes:
-            UpgradeHypervisors(staging, self._initial, self._hosts, self._guard.hosts),
-            WaitForOperations(staging),
-            UpdateNewNodes(staging, self._initial, self._trials),
+            UpgradeHypervisors(control, self._initial, self._hosts, self._guard.hosts),
+            WaitForOperations(control),
+            UpdateNewNodes(control, self._initial, self._trials),
         )
 
     def repair_database(self) -> None:

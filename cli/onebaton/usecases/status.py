@@ -4,21 +4,21 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial
 
-from onebaton.backup.backup import latest
-from onebaton.clone.clone import find_clones, noted
 from onebaton.context.context import Context
-from onebaton.errors import OnebatonError
-from onebaton.hypervisors.record import Records
-from onebaton.localfiles.model import NAMED
-from onebaton.model.facts import Unknown
-from onebaton.model.world import World
-from onebaton.report.status import StatusView, status_view
+from onebaton.core.errors import OnebatonError
+from onebaton.core.model.facts import Unknown
+from onebaton.core.model.world import World
+from onebaton.core.util.lists import name_some
+from onebaton.maintenance.backup.backup import latest
+from onebaton.maintenance.clone.clone import find_clones, noted
+from onebaton.maintenance.hypervisors.record import Records
+from onebaton.output.report.status import StatusView, status_view
 from onebaton.usecases.rollback_check import RollbackNotes
-from onebaton.util.lists import name_some
-from onebaton.workflows.change.deletions import find_miscounted
-from onebaton.workflows.change.locking import describe_holder
-from onebaton.workflows.observation import observe_once, read_alert, survey_zones
-from onebaton.workflows.target.target import read_revoked
+from onebaton.usecases.shared.change.deletions import find_miscounted
+from onebaton.usecases.shared.change.locking import describe_holder
+from onebaton.usecases.shared.observation import observe_once, read_alert, survey_zones
+from onebaton.usecases.shared.target.target import read_revoked
+from onebaton.zone.localfiles.model import NAMED
 
 
 def open_status(context: Context) -> Callable[[], StatusView]:

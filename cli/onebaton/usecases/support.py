@@ -9,22 +9,23 @@ import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from onebaton import __version__, process
-from onebaton.clone.clone import PASSWORD_FILE
-from onebaton.config.types import secrets_in
+from onebaton import __version__
 from onebaton.context.context import Context
-from onebaton.errors import OnebatonError, writing
-from onebaton.model.secret import Secret
-from onebaton.node.service.oned_log import read_logs
-from onebaton.report import kept
-from onebaton.report.console import error_block, to_json
-from onebaton.state import journal
-from onebaton.state.redaction import hide
+from onebaton.core import process
+from onebaton.core.config.types import secrets_in
+from onebaton.core.errors import OnebatonError, writing
+from onebaton.core.model.secret import Secret
+from onebaton.core.state import journal
+from onebaton.core.state.redaction import hide
+from onebaton.machines.node.service.oned_log import read_logs
+from onebaton.maintenance.clone.clone import PASSWORD_FILE
+from onebaton.output.report import kept
+from onebaton.output.report.console import error_block, to_json
 from onebaton.usecases.doctor import examine
 from onebaton.usecases.logs import format_lines
+from onebaton.usecases.shared.observation import find_machines
+from onebaton.usecases.shared.planning.plan import show_plan
 from onebaton.usecases.status import open_status
-from onebaton.workflows.observation import find_machines
-from onebaton.workflows.planning.plan import show_plan
 
 #: The archive holds this many of the last runs, and lines of each log.
 RUNS, LOG_LINES = 5, 2000

@@ -1,12 +1,12 @@
 """``switchover``: move the leadership to a follower. Any image will do."""
 
 from onebaton.context.context import Context
-from onebaton.errors import StepFailedError
-from onebaton.operations.recovery import StrandedError
-from onebaton.views import ReportView
-from onebaton.workflows.change.change import begin_change
-from onebaton.workflows.observation import observe
-from onebaton.workflows.servers import carry_out_switchover, choose_switchover
+from onebaton.core.errors import StepFailedError
+from onebaton.core.views import ReportView
+from onebaton.upgrade.operations.recovery import StrandedError
+from onebaton.usecases.shared.change.change import begin_change
+from onebaton.usecases.shared.observation import observe
+from onebaton.usecases.shared.servers import carry_out_switchover, choose_switchover
 
 
 def switch_over(context: Context, node: str | None = None) -> ReportView:

@@ -2,14 +2,14 @@
 
 from dataclasses import replace
 
-from onebaton.cloud.checks import CloudError
+from onebaton.checks.cloud.checks import CloudError
 from onebaton.context.context import Context
-from onebaton.divergence.findings import check_data
-from onebaton.errors import RefusedError
-from onebaton.rollout.recorder import RunRecorder
-from onebaton.views import ReportView
-from onebaton.workflows.change.change import guard_cloud, name_run, update_prometheus
-from onebaton.workflows.observation import observe, read_alert
+from onebaton.core.errors import RefusedError
+from onebaton.core.views import ReportView
+from onebaton.upgrade.rollout.recorder import RunRecorder
+from onebaton.usecases.shared.change.change import guard_cloud, name_run, update_prometheus
+from onebaton.usecases.shared.observation import observe, read_alert
+from onebaton.zone.divergence.findings import check_data
 
 
 def verify_cloud(context: Context) -> tuple[ReportView, CloudError | None]:

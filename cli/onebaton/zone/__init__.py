@@ -1,0 +1,1 @@
+"""What concerns the servers together: their data, their local disks, and their federation."""

@@ -11,12 +11,12 @@ from tests.fakes.danger import insist
 from tests.fakes.desired import STEERED_MS
 from tests.fakes.planned.machine import Machine
 
-from onebaton.cutover.prepare import Hold, Prepare
-from onebaton.cutover.step import CutOver
-from onebaton.model.cutover import CutoverPhase, CutoverRecord
-from onebaton.model.facts import PremigrationStage
-from onebaton.model.zone import Server, Zone
-from onebaton.rollback.step import RollBack
+from onebaton.core.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.core.model.facts import PremigrationStage
+from onebaton.core.model.zone import Server, Zone
+from onebaton.upgrade.cutover.prepare import Hold, Prepare
+from onebaton.upgrade.cutover.step import CutOver
+from onebaton.upgrade.rollback.step import RollBack
 
 if TYPE_CHECKING:
     from tests.fakes.planned.zone import Lab

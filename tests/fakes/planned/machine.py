@@ -2,9 +2,9 @@
 
 from dataclasses import dataclass
 
-from onebaton.model.facts import FrontEndFacts, LogPosition, PremigratedCopy, PremigrationStage
-from onebaton.model.image import Schema
-from onebaton.model.node import NodeSpec, NodeState
+from onebaton.core.model.facts import FrontEndFacts, LogPosition, PremigratedCopy, PremigrationStage
+from onebaton.core.model.image import Schema
+from onebaton.core.model.node import NodeSpec, NodeState
 
 
 @dataclass

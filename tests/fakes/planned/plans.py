@@ -7,18 +7,18 @@ import pytest
 from tests.fakes.desired import desired, next_release
 from tests.fakes.planned.zone import Lab, zone
 
-from onebaton.errors import Status
-from onebaton.health.check import Diagnosis
-from onebaton.model.finding import BlockedError, Finding, Verdict
-from onebaton.model.losses import AcceptedLosses
-from onebaton.model.node import Preview, RecordedChange, StateIdentity
-from onebaton.model.world import World
-from onebaton.planner import plan_roll
-from onebaton.review.artefact import Artefact, PlanOptions
-from onebaton.review.compose import PlanRequest, Remarks, compose, describe_platform
-from onebaton.rollout.desired import Strategy
-from onebaton.rollout.plan import Plan
-from onebaton.views import TableRow
+from onebaton.checks.health.check import Diagnosis
+from onebaton.core.errors import Status
+from onebaton.core.model.finding import BlockedError, Finding, Verdict
+from onebaton.core.model.losses import AcceptedLosses
+from onebaton.core.model.node import Preview, RecordedChange, StateIdentity
+from onebaton.core.model.world import World
+from onebaton.core.views import TableRow
+from onebaton.output.review.artefact import Artefact, PlanOptions
+from onebaton.output.review.compose import PlanRequest, Remarks, compose, describe_platform
+from onebaton.upgrade.planner import plan_roll
+from onebaton.upgrade.rollout.desired import Strategy
+from onebaton.upgrade.rollout.plan import Plan
 
 SETTINGS = {"rollout.strategy": "1", "zone.name": "2"}
 STATE = StateIdentity("lineage", 7)

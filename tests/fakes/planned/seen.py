@@ -6,9 +6,9 @@ from dataclasses import dataclass, field, replace
 from tests.fakes.desired import SCHEMA, desired
 from tests.fakes.planned.zone import Lab, zone
 
-from onebaton.model.cutover import CutoverPhase, CutoverRecord
-from onebaton.model.world import World
-from onebaton.rollout.steps.prediction import stopped
+from onebaton.core.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.core.model.world import World
+from onebaton.upgrade.rollout.steps.prediction import stopped
 
 
 @dataclass

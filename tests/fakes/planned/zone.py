@@ -2,7 +2,7 @@
 
 It knows nothing of the planner's rules. It carries actions out in the small steps a real run
 has, can stop after any of them, and objects when something is done that a real zone would not
-survive. What it shows of itself is a :class:`~onebaton.model.World`, as an observer sees it.
+survive. What it shows of itself is a :class:`~onebaton.core.model.World`, as an observer sees it.
 """
 
 import functools
@@ -23,22 +23,22 @@ from tests.fakes.desired import (
 from tests.fakes.planned import cutover
 from tests.fakes.planned.machine import Machine
 
-from onebaton.cutover.finalize import Finalize
-from onebaton.cutover.prepare import Hold, Prepare
-from onebaton.cutover.step import CutOver
-from onebaton.errors import UnavailableError
-from onebaton.model.cutover import CutoverPhase, CutoverRecord
-from onebaton.model.node import Node, NodeSpec, NodeState
-from onebaton.model.world import Comparison, Health, Member, World
-from onebaton.model.zone import OnedSettings, RaftState, RaftStatus, Server, Zone, majority
-from onebaton.rollback.step import RollBack
-from onebaton.rollout.bootstrap import BootstrapFirstServer
-from onebaton.rollout.desired import DesiredState
-from onebaton.rollout.steps.hand_over import HandOver
-from onebaton.rollout.steps.join import Join, ResetElectionTimeout, Restart
-from onebaton.rollout.steps.provision import Destroy, Provision, Seed
-from onebaton.rollout.steps.retire import Fence, Park, Retire, Swap
-from onebaton.rollout.steps.step import Step
+from onebaton.core.errors import UnavailableError
+from onebaton.core.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.core.model.node import Node, NodeSpec, NodeState
+from onebaton.core.model.world import Comparison, Health, Member, World
+from onebaton.core.model.zone import OnedSettings, RaftState, RaftStatus, Server, Zone, majority
+from onebaton.upgrade.cutover.finalize import Finalize
+from onebaton.upgrade.cutover.prepare import Hold, Prepare
+from onebaton.upgrade.cutover.step import CutOver
+from onebaton.upgrade.rollback.step import RollBack
+from onebaton.upgrade.rollout.bootstrap import BootstrapFirstServer
+from onebaton.upgrade.rollout.desired import DesiredState
+from onebaton.upgrade.rollout.steps.hand_over import HandOver
+from onebaton.upgrade.rollout.steps.join import Join, ResetElectionTimeout, Restart
+from onebaton.upgrade.rollout.steps.provision import Destroy, Provision, Seed
+from onebaton.upgrade.rollout.steps.retire import Fence, Park, Retire, Swap
+from onebaton.upgrade.rollout.steps.step import Step
 
 
 @dataclass

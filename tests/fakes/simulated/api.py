@@ -1,4 +1,4 @@
-"""``oned``'s XML-RPC in a simulated cluster, behind :class:`onebaton.ports.ZoneApi`."""
+"""``oned``'s XML-RPC in a simulated cluster, behind :class:`onebaton.core.ports.ZoneApi`."""
 
 import functools
 import itertools
@@ -16,8 +16,8 @@ from tests.fakes.simulated.raft import (
     refusal,
 )
 
-from onebaton.errors import RefusedError, UnavailableError
-from onebaton.model.zone import (
+from onebaton.core.errors import RefusedError, UnavailableError
+from onebaton.core.model.zone import (
     OnedSettings,
     RaftState,
     RaftStatus,

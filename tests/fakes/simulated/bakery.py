@@ -8,9 +8,9 @@ from tests.fakes.desired import SCHEMA
 from tests.fakes.simulated.cluster import SimulatedCluster
 from tests.unit.image.test_bake import GOOD
 
-from onebaton.image.inputs import list_inputs
-from onebaton.image.recipe import Recipe
-from onebaton.model.image import Image
+from onebaton.core.model.image import Image
+from onebaton.machines.image.inputs import list_inputs
+from onebaton.machines.image.recipe import Recipe
 
 
 @dataclass

@@ -1,4 +1,4 @@
-"""A clone's copy in memory, behind :class:`onebaton.clone.isolation.CloneNodes`.
+"""A clone's copy in memory, behind :class:`onebaton.maintenance.clone.isolation.CloneNodes`.
 
 The copy is a real copy of production's tables, and what is not changed in it is found.
 """
@@ -11,12 +11,12 @@ from dataclasses import dataclass, field
 
 from tests.fakes.simulated.machines import FakeDatabase, FakeMachine
 
-from onebaton.clone.clone import describe_source
-from onebaton.clone.isolation import Place
-from onebaton.clone.scrub import Identity, Production, ScrubRule
-from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model.node import SshTarget
-from onebaton.node.seeding.seed_pipes import Dump
+from onebaton.core.errors import RefusedError, StepFailedError
+from onebaton.core.model.node import SshTarget
+from onebaton.machines.node.seeding.seed_pipes import Dump
+from onebaton.maintenance.clone.clone import describe_source
+from onebaton.maintenance.clone.isolation import Place
+from onebaton.maintenance.clone.scrub import Identity, Production, ScrubRule
 
 KEY = "key"
 

@@ -47,11 +47,11 @@ from tests.fakes.simulated.reversal import FakeReversal
 from tests.fakes.simulated.standby import FakePriors, FakeStandBy
 from tests.fakes.store import MemoryStore
 
-from onebaton.errors import RefusedError, UnavailableError
-from onebaton.model.cutover import CutoverPhase
-from onebaton.model.image import Image
-from onebaton.model.node import Node, NodeSpec, SshTarget
-from onebaton.model.zone import SOLO_ID, RaftState, Server, Transient, majority
+from onebaton.core.errors import RefusedError, UnavailableError
+from onebaton.core.model.cutover import CutoverPhase
+from onebaton.core.model.image import Image
+from onebaton.core.model.node import Node, NodeSpec, SshTarget
+from onebaton.core.model.zone import SOLO_ID, RaftState, Server, Transient, majority
 
 USER, PASSWORD = "oneadmin", "opennebula"
 VIP = "10.0.0.100"

@@ -14,9 +14,9 @@ from tests.fakes.simulated.tool import NEW, OLD
 from tests.fakes.store import MemoryStore
 
 from onebaton import main
-from onebaton.image.catalogue import Catalogue
-from onebaton.model.image import Image
-from onebaton.workflows.target.target import Target
+from onebaton.core.model.image import Image
+from onebaton.machines.image.catalogue import Catalogue
+from onebaton.usecases.shared.target.target import Target
 
 
 @dataclass

@@ -14,14 +14,14 @@ from tests.fakes.simulated.lock_files import SimulatedLockFiles
 from tests.fakes.simulated.upkeep import NoSecretFiles, SimulatedJobs, SimulatedStateCopies
 from tests.fakes.store import MemoryStore
 
-from onebaton.adoption.inventory import Inventory
-from onebaton.configuration.changes import Edited
 from onebaton.context.context import Context
-from onebaton.definition.records import Definition
-from onebaton.definition.settings import list_settings
-from onebaton.notes import Notes, open_notes
-from onebaton.ports import CutoverPorts
-from onebaton.views import Initiator, WorkloadsView
+from onebaton.context.notes import Notes, open_notes
+from onebaton.core.ports import CutoverPorts
+from onebaton.core.views import Initiator, WorkloadsView
+from onebaton.machines.definition.records import Definition
+from onebaton.machines.definition.settings import list_settings
+from onebaton.machines.node_files.changes import Edited
+from onebaton.upgrade.adoption.inventory import Inventory
 
 CONFIG = """\
 zone:

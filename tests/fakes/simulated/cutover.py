@@ -9,11 +9,11 @@ from tests.fakes.simulated.machines import can_win
 from tests.fakes.simulated.standby import MARK
 from tests.fakes.simulated.tool import Tool, running_zone
 
-from onebaton.errors import OnebatonError
-from onebaton.model.cutover import CutoverPhase
-from onebaton.model.former_formats import MethodName
-from onebaton.model.image import Schema
-from onebaton.rollout.desired import CutoverOptions, DesiredState
+from onebaton.core.errors import OnebatonError
+from onebaton.core.model.cutover import CutoverPhase
+from onebaton.core.model.former_formats import MethodName
+from onebaton.core.model.image import Schema
+from onebaton.upgrade.rollout.desired import CutoverOptions, DesiredState
 
 NEXT_SCHEMA = Schema("7.4.0", "7.4.0")
 NEXT = image("7.4.0", schema=NEXT_SCHEMA)

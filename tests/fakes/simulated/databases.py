@@ -12,13 +12,13 @@ from typing import TYPE_CHECKING
 
 from tests.fakes.simulated.machines import Change, FakeDatabase, Repair, find_machine
 
-from onebaton.divergence.model import Record, Row
-from onebaton.divergence.statements import parse, read_basis
-from onebaton.errors import StepFailedError, UnavailableError
-from onebaton.model.facts import LogPosition
-from onebaton.model.node import SshTarget
-from onebaton.node.database.mariadb import literal
-from onebaton.node.database.tables import Column, Table
+from onebaton.core.errors import StepFailedError, UnavailableError
+from onebaton.core.model.facts import LogPosition
+from onebaton.core.model.node import SshTarget
+from onebaton.machines.node.database.mariadb import literal
+from onebaton.machines.node.database.tables import Column, Table
+from onebaton.zone.divergence.model import Record, Row
+from onebaton.zone.divergence.statements import parse, read_basis
 
 if TYPE_CHECKING:
     from tests.fakes.simulated.cluster import SimulatedCluster

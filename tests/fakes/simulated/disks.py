@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING
 
 from tests.fakes.simulated.machines import FakeMachine, find_machine
 
-from onebaton.errors import StepFailedError
-from onebaton.localfiles.manifest import require_space
-from onebaton.localfiles.model import VISIBLE, Copy, Directory, Entry, Listing, Owner
-from onebaton.localfiles.usage import Move, Usage
-from onebaton.model.node import SshTarget
+from onebaton.core.errors import StepFailedError
+from onebaton.core.model.node import SshTarget
+from onebaton.zone.localfiles.manifest import require_space
+from onebaton.zone.localfiles.model import VISIBLE, Copy, Directory, Entry, Listing, Owner
+from onebaton.zone.localfiles.usage import Move, Usage
 
 if TYPE_CHECKING:
     from tests.fakes.simulated.cluster import SimulatedCluster

@@ -10,9 +10,9 @@ from tests.fakes.danger import insist
 from tests.fakes.simulated.machines import FakeMachine, find_machine
 from tests.fakes.simulated.operations import STATES, Request
 
-from onebaton.errors import RefusedError
-from onebaton.operations.handover.model import Examination, Spool, Stamp
-from onebaton.operations.handover.protocol import parse_results
+from onebaton.core.errors import RefusedError
+from onebaton.upgrade.operations.handover.model import Examination, Spool, Stamp
+from onebaton.upgrade.operations.handover.protocol import parse_results
 
 if TYPE_CHECKING:
     from tests.fakes.simulated.cluster import SimulatedCluster

@@ -16,10 +16,10 @@ from tests.fakes.simulated.cluster import BOOT_S, VIP_ENDPOINT, SimulatedCluster
 from tests.fakes.simulated.machines import FakeDatabase, can_win
 from tests.fakes.simulated.raft import Oned
 
-from onebaton.errors import StepFailedError, UnavailableError
-from onebaton.model.image import Image
-from onebaton.model.node import Node, NodeSpec, NodeState, SshTarget
-from onebaton.model.zone import Server, majority
+from onebaton.core.errors import StepFailedError, UnavailableError
+from onebaton.core.model.image import Image
+from onebaton.core.model.node import Node, NodeSpec, NodeState, SshTarget
+from onebaton.core.model.zone import Server, majority
 
 TOOL = "the tool"
 #: What a call, and a connection over ssh, costs that nobody answers.

@@ -23,10 +23,10 @@ from tests.fakes.simulated.machines import (
 )
 from tests.fakes.simulated.raft import ACTION, Oned, endpoint, refusal
 
-from onebaton.config.schema import FederationConfig
-from onebaton.errors import RefusedError, UnavailableError
-from onebaton.model.federation import NO_RECORD, FederatedRecord, Peer
-from onebaton.model.zone import OnedSettings, RaftState, Server, Zone
+from onebaton.core.config.schema import FederationConfig
+from onebaton.core.errors import RefusedError, UnavailableError
+from onebaton.core.model.federation import NO_RECORD, FederatedRecord, Peer
+from onebaton.core.model.zone import OnedSettings, RaftState, Server, Zone
 
 if TYPE_CHECKING:
     from tests.fakes.simulated.cluster import SimulatedCluster

@@ -1,4 +1,4 @@
-"""Machines over ssh in a simulated cluster, behind :class:`onebaton.ports.FrontEnds`."""
+"""Machines over ssh in a simulated cluster, behind :class:`onebaton.core.ports.FrontEnds`."""
 
 import itertools
 from collections.abc import Callable, Sequence
@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING
 from tests.fakes.simulated.machines import Checksums, FakeFrontEnds, raise_freeze_errors
 from tests.fakes.simulated.raft import Oned
 
-from onebaton.errors import DeadlineError, OnebatonError, StepFailedError, UnavailableError
-from onebaton.model.facts import LogPosition, WaitingState
-from onebaton.model.node import SshTarget
-from onebaton.model.secret import Secret
-from onebaton.model.zone import RaftState, Server
+from onebaton.core.errors import DeadlineError, OnebatonError, StepFailedError, UnavailableError
+from onebaton.core.model.facts import LogPosition, WaitingState
+from onebaton.core.model.node import SshTarget
+from onebaton.core.model.secret import Secret
+from onebaton.core.model.zone import RaftState, Server
 
 if TYPE_CHECKING:
     from tests.fakes.simulated.cluster import SimulatedCluster

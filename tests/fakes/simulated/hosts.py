@@ -10,12 +10,12 @@ from tests.fakes.danger import insist
 from tests.fakes.hypervisors import software, survey_of
 from tests.fakes.simulated.cluster import SimulatedCluster
 
-from onebaton.errors import StepFailedError, UnavailableError
-from onebaton.hypervisors.model import Host, Inspection, Machine, Vm
-from onebaton.model.facts import Unknown
-from onebaton.model.node import SshTarget
-from onebaton.model.survey import HostSoftware
-from onebaton.series.catalogue import find_moved_drivers, is_older_series
+from onebaton.core.errors import StepFailedError, UnavailableError
+from onebaton.core.model.facts import Unknown
+from onebaton.core.model.node import SshTarget
+from onebaton.core.model.survey import HostSoftware
+from onebaton.core.series.catalogue import find_moved_drivers, is_older_series
+from onebaton.maintenance.hypervisors.model import Host, Inspection, Machine, Vm
 
 GIB = 1 << 20
 BOOT_S, MIGRATION_S = 6.0, 2.0

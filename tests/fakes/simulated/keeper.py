@@ -5,10 +5,10 @@ from typing import TYPE_CHECKING
 from tests.fakes.simulated.machines import can_win
 from tests.fakes.simulated.raft import Oned
 
-from onebaton.model.facts import WaitingState
-from onebaton.model.node import SshTarget
-from onebaton.model.zone import RaftState
-from onebaton.node.service.service import ADMIT_AFTER_S, HELD_S
+from onebaton.core.model.facts import WaitingState
+from onebaton.core.model.node import SshTarget
+from onebaton.core.model.zone import RaftState
+from onebaton.machines.node.service.service import ADMIT_AFTER_S, HELD_S
 
 if TYPE_CHECKING:
     from tests.fakes.simulated.cluster import SimulatedCluster

@@ -1,4 +1,4 @@
-"""The zone's lock on simulated machines, behind :class:`onebaton.ports.LockFiles`."""
+"""The zone's lock on simulated machines, behind :class:`onebaton.core.ports.LockFiles`."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from tests.fakes.simulated.cluster import SimulatedCluster, nobody_looks
 from tests.fakes.simulated.machines import find_machine
 
-from onebaton.model.node import SshTarget
+from onebaton.core.model.node import SshTarget
 
 
 @dataclass

@@ -1,4 +1,4 @@
-"""Front-end machines in memory, behind :class:`onebaton.ports.FrontEnds`.
+"""Front-end machines in memory, behind :class:`onebaton.core.ports.FrontEnds`.
 
 A machine has a database with a log and the tables that its applied records made, secrets, a
 unit and addresses. ``tests/contract/test_frontends_port.py`` holds these machines and the real
@@ -16,9 +16,8 @@ from enum import Enum, auto
 from functools import lru_cache
 from itertools import takewhile
 
-from onebaton.configuration.edits import PASSED_ON_PATTERN
-from onebaton.errors import OnebatonError, RefusedError, StepFailedError, UnavailableError
-from onebaton.model.facts import (
+from onebaton.core.errors import OnebatonError, RefusedError, StepFailedError, UnavailableError
+from onebaton.core.model.facts import (
     ConfigChange,
     FrontEndFacts,
     LogPosition,
@@ -27,10 +26,11 @@ from onebaton.model.facts import (
     Unknown,
     WaitingState,
 )
-from onebaton.model.image import Schema
-from onebaton.model.node import SshTarget
-from onebaton.model.secret import Secret
-from onebaton.model.zone import EMPTY_LOG_INDEX, Server, Zone
+from onebaton.core.model.image import Schema
+from onebaton.core.model.node import SshTarget
+from onebaton.core.model.secret import Secret
+from onebaton.core.model.zone import EMPTY_LOG_INDEX, Server, Zone
+from onebaton.machines.node_files.edits import PASSED_ON_PATTERN
 
 #: The zone's row, with all of its servers.
 ZONE_POOL, ZONE = "zone_pool", "0"

@@ -1,5 +1,5 @@
 """A rehearsal's node in a simulated cluster, in the place of
-:class:`onebaton.rehearsal.migrations.Migrations`.
+:class:`onebaton.upgrade.rehearsal.migrations.Migrations`.
 
 The copy is a real copy of the machine's tables, and the migrator really drops what it drops.
 """
@@ -13,14 +13,14 @@ from dataclasses import dataclass, field
 from tests.fakes.simulated.cluster import PASSWORD, USER, SimulatedCluster
 from tests.fakes.simulated.machines import FakeMachine
 
-from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model.cutover import OnedbRun
-from onebaton.model.image import Schema
-from onebaton.model.node import SshTarget
-from onebaton.model.secret import Secret
-from onebaton.node.database.digests import Contents
-from onebaton.rehearsal.migrations import PremigrationProof
-from onebaton.views import ObjectRow
+from onebaton.core.errors import RefusedError, StepFailedError
+from onebaton.core.model.cutover import OnedbRun
+from onebaton.core.model.image import Schema
+from onebaton.core.model.node import SshTarget
+from onebaton.core.model.secret import Secret
+from onebaton.core.views import ObjectRow
+from onebaton.machines.node.database.digests import Contents
+from onebaton.upgrade.rehearsal.migrations import PremigrationProof
 
 Tables = dict[str, dict[str, str]]
 

@@ -13,9 +13,9 @@ from xml.etree import ElementTree as ET
 
 from tests.fakes.danger import insist
 
-from onebaton.errors import UnavailableError
-from onebaton.operations.actions import Call, Once, Program
-from onebaton.operations.model import (
+from onebaton.core.errors import UnavailableError
+from onebaton.upgrade.operations.actions import Call, Once, Program
+from onebaton.upgrade.operations.model import (
     BOOTED,
     Disk,
     ImageOperation,

@@ -22,8 +22,8 @@ from tests.fakes.simulated.machines import (
     servers_in,
 )
 
-from onebaton.errors import ZoneRefusal
-from onebaton.model.zone import EMPTY_LOG_INDEX, RaftState, RaftStatus, Server
+from onebaton.core.errors import ZoneRefusal
+from onebaton.core.model.zone import EMPTY_LOG_INDEX, RaftState, RaftStatus, Server
 
 TICK_S = 0.1
 WARM_UP_S = 15.0

@@ -13,13 +13,13 @@ from tests.fakes.danger import insist
 from tests.fakes.simulated.machines import ZONE_POOL, FakeDatabase, FakeMachine, find_machine, ship
 from tests.fakes.simulated.standby import MARK, PROBED
 
-from onebaton.errors import StepFailedError
-from onebaton.model.cutover import CutoverRecord, CutoverState
-from onebaton.model.finding import Finding
-from onebaton.model.node import SshTarget
-from onebaton.rollback.exemptions import exempt, name_item, offer
-from onebaton.rollback.model import Difference, Sides
-from onebaton.rollback.refusals import refuse_obstacles
+from onebaton.core.errors import StepFailedError
+from onebaton.core.model.cutover import CutoverRecord, CutoverState
+from onebaton.core.model.finding import Finding
+from onebaton.core.model.node import SshTarget
+from onebaton.upgrade.rollback.exemptions import exempt, name_item, offer
+from onebaton.upgrade.rollback.model import Difference, Sides
+from onebaton.upgrade.rollback.refusals import refuse_obstacles
 
 if TYPE_CHECKING:
     from tests.fakes.simulated.cluster import SimulatedCluster

@@ -9,11 +9,11 @@ from tests.fakes.simulated.machines import SCHEMA, FakeDatabase, FakeMachine, ca
 from tests.fakes.simulated.raft import endpoint
 from tests.fakes.simulated.tool import NEW, OLD, running_zone
 
-from onebaton.model.cutover import CutoverPhase
-from onebaton.model.former_formats import MethodName
-from onebaton.model.node import SshTarget
-from onebaton.model.zone import SOLO_ID
-from onebaton.rollout.desired import CutoverOptions, DesiredState
+from onebaton.core.model.cutover import CutoverPhase
+from onebaton.core.model.former_formats import MethodName
+from onebaton.core.model.node import SshTarget
+from onebaton.core.model.zone import SOLO_ID
+from onebaton.upgrade.rollout.desired import CutoverOptions, DesiredState
 
 
 @dataclass(frozen=True)

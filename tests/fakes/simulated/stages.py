@@ -5,8 +5,8 @@ from dataclasses import dataclass, field
 
 from tests.fakes.store import MemoryStore
 
-from onebaton.config.schema import Stage, StagesConfig
-from onebaton.rollout.notices import Notice
+from onebaton.core.config.schema import Stage, StagesConfig
+from onebaton.upgrade.rollout.notices import Notice
 
 
 @dataclass

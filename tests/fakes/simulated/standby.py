@@ -25,17 +25,17 @@ from tests.fakes.simulated.machines import (
 )
 from tests.fakes.simulated.raft import SETTINGS, Oned
 
-from onebaton.errors import (
+from onebaton.core.errors import (
     DeadlineError,
     OnebatonError,
     RefusedError,
     StepFailedError,
     UnavailableError,
 )
-from onebaton.model.cutover import Batch, CutoverRecord, OnedbRun, WritesSinceCut
-from onebaton.model.facts import LogPosition, PremigrationStage
-from onebaton.model.node import SshTarget
-from onebaton.model.zone import RaftStatus, Server, Vip
+from onebaton.core.model.cutover import Batch, CutoverRecord, OnedbRun, WritesSinceCut
+from onebaton.core.model.facts import LogPosition, PremigrationStage
+from onebaton.core.model.node import SshTarget
+from onebaton.core.model.zone import RaftStatus, Server, Vip
 
 if TYPE_CHECKING:
     from tests.fakes.simulated.cluster import SimulatedCluster

@@ -22,27 +22,27 @@ from tests.fakes.simulated.stages import Staging
 from tests.fakes.store import MemoryStore
 
 from onebaton import usecases
-from onebaton.config.hypervisors import HostUpgradeConfig
-from onebaton.config.inventory import VerifyConfig
-from onebaton.config.load import load
-from onebaton.config.schema import ClusterConfig
 from onebaton.context.context import Context
-from onebaton.errors import OnebatonError
-from onebaton.image.catalogue import Catalogue
-from onebaton.model.image import Image
-from onebaton.model.secret import Secret
-from onebaton.model.world import World
-from onebaton.options import HostRequest, Options
-from onebaton.rehearsal.rehearse import key_of, save_rehearsal
-from onebaton.report import kept
-from onebaton.rollout.desired import DesiredState
-from onebaton.rollout.events import StepBegun
-from onebaton.rollout.steps.step import Step, StepContext
-from onebaton.state.lock import this_process
-from onebaton.util import signals
-from onebaton.views import ReportView
-from onebaton.workflows import observation
-from onebaton.workflows.change import change
+from onebaton.core.config.hypervisors import HostUpgradeConfig
+from onebaton.core.config.inventory import VerifyConfig
+from onebaton.core.config.load import load
+from onebaton.core.config.schema import ClusterConfig
+from onebaton.core.errors import OnebatonError
+from onebaton.core.model.image import Image
+from onebaton.core.model.secret import Secret
+from onebaton.core.model.world import World
+from onebaton.core.options import HostRequest, Options
+from onebaton.core.state.lock import this_process
+from onebaton.core.util import signals
+from onebaton.core.views import ReportView
+from onebaton.machines.image.catalogue import Catalogue
+from onebaton.output.report import kept
+from onebaton.upgrade.rehearsal.rehearse import key_of, save_rehearsal
+from onebaton.upgrade.rollout.desired import DesiredState
+from onebaton.upgrade.rollout.events import StepBegun
+from onebaton.upgrade.rollout.steps.step import Step, StepContext
+from onebaton.usecases.shared import observation
+from onebaton.usecases.shared.change import change
 
 OLD, NEW = image("6.10.0"), image("6.10.5")
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from tests.fakes.simulated.cluster import SimulatedCluster
 from tests.fakes.simulated.machines import find_machine
 
-from onebaton.model.secret import Secret
+from onebaton.core.model.secret import Secret
 
 _SWITCHING = threading.Lock()
 

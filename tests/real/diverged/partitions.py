@@ -16,10 +16,10 @@ from tests.faults.faults import partition
 from tests.real.administrator import FAILED, REFUSED
 from tests.real.unattended.site import find_longest_pauses
 
-from onebaton.errors import OnebatonError
-from onebaton.model.secret import Secret
+from onebaton.core.errors import OnebatonError
+from onebaton.core.model.secret import Secret
+from onebaton.machines.oned.api import OneZone
 from onebaton.supervisor.xmlrpc_requests import Long
-from onebaton.zone.api import OneZone
 
 PARTITION_S, MAX_PARTITIONS = 16.0, 6
 FIRST_WRITES = 8

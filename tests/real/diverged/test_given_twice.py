@@ -21,9 +21,9 @@ from tests.real.lab import LOGS, open_estate
 from tests.real.on_files.site import SSH_SYSTEM, FileEstate, FileSite, build_file_site
 from tests.real.packages import Packages
 
-from onebaton.errors import OnebatonError
-from onebaton.model.secret import Secret
-from onebaton.zone.api import OneZone
+from onebaton.core.errors import OnebatonError
+from onebaton.core.model.secret import Secret
+from onebaton.machines.oned.api import OneZone
 
 pytestmark = pytest.mark.timeout(1800)
 

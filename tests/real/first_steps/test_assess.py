@@ -24,7 +24,7 @@ from tests.real.lab import LOGS, NAME, built_estate
 from tests.real.mirror import mirror_of
 from tests.real.packages import LATEST, Packages
 
-from onebaton import process
+from onebaton.core import process
 
 pytestmark = pytest.mark.timeout(1800)
 

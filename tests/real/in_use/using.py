@@ -10,7 +10,7 @@ from tests.real.in_use.site import Site
 from tests.real.in_use.workload import Workload
 from tests.real.zone import Zone
 
-from onebaton.process import ProgramError
+from onebaton.core.process import ProgramError
 
 #: How long after a command the cloud has to be at rest.
 SETTLE_S = 120.0

@@ -20,8 +20,8 @@ from tests.real.on_files.users import SHARED_DATA
 from tests.real.on_files.using import adopt_as_hosts, change_leader, working
 from tests.real.packages import LATEST
 
-from onebaton.node.access.reachability import FILTERED, OPEN, knock
-from onebaton.util.lists import grouped
+from onebaton.core.util.lists import grouped
+from onebaton.machines.node.access.reachability import FILTERED, OPEN, knock
 
 pytestmark = pytest.mark.timeout(3600)
 

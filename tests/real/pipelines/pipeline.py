@@ -21,7 +21,7 @@ from tests.tools.pipelines.cancelling import JOBS, ON_MERGE, Job
 from tests.tools.pipelines.runner import git
 from tests.tools.pipelines.service import Service
 
-from onebaton.state.lock import YOUNG_S
+from onebaton.core.state.lock import YOUNG_S
 
 TOKEN, HEAD = "only-for-tests", "a" * 40
 #: The log's lines at the beginning of any step, and of the failover.

@@ -15,9 +15,9 @@ from tests.real.packages import LATEST
 from tests.real.unattended.rounds import Rounds
 from tests.real.unattended.site import unattended_zone
 
-from onebaton.model.secret import Secret
+from onebaton.core.model.secret import Secret
+from onebaton.machines.oned.api import OneZone
 from onebaton.supervisor.raft_rules import YIELD_S
-from onebaton.zone.api import OneZone
 
 TIMES, RELEASE = int(os.environ.get("TIMES", "5")), os.environ.get("RELEASE", LATEST)
 ALL, FOLLOWERS = (0, 1, 2), (1, 2)

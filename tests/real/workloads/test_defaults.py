@@ -14,7 +14,7 @@ from tests.real.on_files.using import adopt_and_bake
 from tests.real.packages import FIRST, LATEST
 from tests.real.workloads.site import GuestSite
 
-from onebaton.configuration import hardware
+from onebaton.machines.node_files import hardware
 
 pytestmark = pytest.mark.timeout(2400)
 

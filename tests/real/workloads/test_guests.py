@@ -19,8 +19,8 @@ from tests.real.packages import FIRST, LATEST
 from tests.real.workloads.site import CONTEXT_FILE, GREETING, GuestSite
 from tests.real.zone import Zone
 
-from onebaton.configuration import hardware
-from onebaton.workloads.sandbox.settings import DIRECTORY
+from onebaton.machines.node_files import hardware
+from onebaton.upgrade.trials.sandbox.settings import DIRECTORY
 
 pytestmark = pytest.mark.timeout(2400)
 

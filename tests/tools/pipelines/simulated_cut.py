@@ -11,7 +11,7 @@ from tests.fakes.simulated.cutover import goal_of, zone
 from tests.fakes.simulated.tool import Tool
 
 from onebaton import main, usecases
-from onebaton.report.console import PlainReporter
+from onebaton.output.report.console import PlainReporter
 
 FROZEN = "the old servers are frozen"
 

@@ -1,11 +1,11 @@
 """A file with a secret that no keyword reveals is carried, and not copied for baking."""
 
-from onebaton.adoption import inventory
-from onebaton.adoption.scan import Entry, Scan
-from onebaton.configuration.overlay.secret_scanner import SecretScanner
-from onebaton.model.node import SshTarget
-from onebaton.model.secret import Secret
-from onebaton.node.files import File, pack_files
+from onebaton.core.model.node import SshTarget
+from onebaton.core.model.secret import Secret
+from onebaton.machines.node.files import File, pack_files
+from onebaton.machines.node_files.overlay.secret_scanner import SecretScanner
+from onebaton.upgrade.adoption import inventory
+from onebaton.upgrade.adoption.scan import Entry, Scan
 
 TEXTS = {"plain": b"logger done", "fence": b"ipmitool -P hunter2", "own": b"notify plum-tart"}
 

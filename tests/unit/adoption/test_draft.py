@@ -8,21 +8,21 @@ from pathlib import Path
 import pytest
 from tests.cases import read_case
 
-from onebaton.adoption.document import Draft
-from onebaton.adoption.draft import describe, platform_of
-from onebaton.adoption.foreign import Repository, parse, parse_sources
-from onebaton.adoption.inventory import Inventory
-from onebaton.adoption.solo import Solo
-from onebaton.adoption.survey import Access, ForeignZone, endpoint_of
-from onebaton.config.load import load
-from onebaton.config.schema import ClusterConfig
-from onebaton.config.starter import render_short
-from onebaton.errors import ConfigError
-from onebaton.model.facts import FrontEndFacts
-from onebaton.model.image import Schema
-from onebaton.model.node import SshTarget
-from onebaton.model.references import Reference
-from onebaton.model.zone import Server, Zone
+from onebaton.core.config.load import load
+from onebaton.core.config.schema import ClusterConfig
+from onebaton.core.config.starter import render_short
+from onebaton.core.errors import ConfigError
+from onebaton.core.model.facts import FrontEndFacts
+from onebaton.core.model.image import Schema
+from onebaton.core.model.node import SshTarget
+from onebaton.core.model.references import Reference
+from onebaton.core.model.zone import Server, Zone
+from onebaton.upgrade.adoption.document import Draft
+from onebaton.upgrade.adoption.draft import describe, platform_of
+from onebaton.upgrade.adoption.foreign import Repository, parse, parse_sources
+from onebaton.upgrade.adoption.inventory import Inventory
+from onebaton.upgrade.adoption.solo import Solo
+from onebaton.upgrade.adoption.survey import Access, ForeignZone, endpoint_of
 
 CONF = """\
 DB = [ BACKEND = "mysql", SERVER = "localhost", USER = "one", PASSWD = "", DB_NAME = "cloud" ]

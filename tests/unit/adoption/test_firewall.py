@@ -7,9 +7,9 @@ import pytest
 from tests.unit.adoption.test_inventory import Machine
 from tests.unit.adoption.test_services import list_proposals, with_fates
 
-from onebaton.adoption.inventory import compare, review
-from onebaton.adoption.proposal import render
-from onebaton.config.firewall import FIREWALL_ITEM, Allowance
+from onebaton.core.config.firewall import FIREWALL_ITEM, Allowance
+from onebaton.upgrade.adoption.inventory import compare, review
+from onebaton.upgrade.adoption.proposal import render
 
 FILTERS = Path(__file__).with_name("filters")
 OWN = "all from 192.0.2.5"

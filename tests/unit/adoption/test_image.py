@@ -6,14 +6,14 @@ import pytest
 from tests.cases import read_case
 from tests.unit.adoption.test_draft import coded, found, printed, written
 
-from onebaton.adoption.draft import describe
-from onebaton.adoption.foreign import parse_sources
-from onebaton.adoption.image import Target, choose_source
-from onebaton.adoption.inventory import Inventory
-from onebaton.adoption.item import Item
-from onebaton.config.base import check_base
-from onebaton.config.load import load
-from onebaton.errors import ConfigError
+from onebaton.core.config.base import check_base
+from onebaton.core.config.load import load
+from onebaton.core.errors import ConfigError
+from onebaton.upgrade.adoption.draft import describe
+from onebaton.upgrade.adoption.foreign import parse_sources
+from onebaton.upgrade.adoption.image import Target, choose_source
+from onebaton.upgrade.adoption.inventory import Inventory
+from onebaton.upgrade.adoption.item import Item
 
 VENDOR = "https://downloads.opennebula.io/repo"
 MIRROR = "https://example.org/opennebula"

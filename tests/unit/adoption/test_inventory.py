@@ -4,13 +4,13 @@ import pytest
 from tests.cases import read_case
 from tests.fakes.cluster_config import cluster_config
 
-from onebaton.adoption.debian import is_machine_state
-from onebaton.adoption.interpreters import fit_to_system
-from onebaton.adoption.inventory import Inventory, compare, find_items, review
-from onebaton.adoption.needs import keep_needed, parse_needs
-from onebaton.adoption.scan import parse
-from onebaton.config.distributions import named_by_base
-from onebaton.config.inventory import InventoryConfig
+from onebaton.core.config.distributions import named_by_base
+from onebaton.core.config.inventory import InventoryConfig
+from onebaton.upgrade.adoption.debian import is_machine_state
+from onebaton.upgrade.adoption.interpreters import fit_to_system
+from onebaton.upgrade.adoption.inventory import Inventory, compare, find_items, review
+from onebaton.upgrade.adoption.needs import keep_needed, parse_needs
+from onebaton.upgrade.adoption.scan import parse
 
 MODULE = "/usr/local/lib/python3.11/dist-packages/blockstore.py"
 

@@ -5,12 +5,12 @@ from dataclasses import replace
 import pytest
 from tests.unit.adoption.test_draft import found, printed, written
 
-from onebaton.adoption.draft import describe
-from onebaton.adoption.hypervisors import list_kvm_hosts, parse_candidate
-from onebaton.adoption.inventory import Inventory, fate_of
-from onebaton.adoption.item import Item
-from onebaton.errors import ConfigError
-from onebaton.zone.answer_xml import parse_answer
+from onebaton.core.errors import ConfigError
+from onebaton.machines.oned.answer_xml import parse_answer
+from onebaton.upgrade.adoption.draft import describe
+from onebaton.upgrade.adoption.hypervisors import list_kvm_hosts, parse_candidate
+from onebaton.upgrade.adoption.inventory import Inventory, fate_of
+from onebaton.upgrade.adoption.item import Item
 
 STORAGE = {slot: [f"10.2.{n}.{i}/16" for i in (1, 2, 3)] for n, slot in enumerate("ab")}
 

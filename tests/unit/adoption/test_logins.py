@@ -13,20 +13,20 @@ from tests.fakes.reporter import ListReporter
 from tests.unit.adoption.test_draft import coded, found, printed, written
 from tests.unit.adoption.test_image import machine
 
-from onebaton import process, shell
-from onebaton.adoption.adopt import copy_key
-from onebaton.adoption.assessed import Release, write_settings
-from onebaton.adoption.draft import describe
-from onebaton.adoption.foreign import parse
-from onebaton.adoption.image import find_target, read_login
-from onebaton.config.load import load
 from onebaton.context.context import Context
-from onebaton.errors import OnebatonError, UnavailableError
+from onebaton.core import process, shell
+from onebaton.core.config.load import load
+from onebaton.core.errors import OnebatonError, UnavailableError
+from onebaton.core.model.secret import Secret
+from onebaton.core.options import Options
 from onebaton.main import main
-from onebaton.model.secret import Secret
-from onebaton.options import Options
+from onebaton.upgrade.adoption.adopt import copy_key
+from onebaton.upgrade.adoption.assessed import Release, write_settings
+from onebaton.upgrade.adoption.draft import describe
+from onebaton.upgrade.adoption.foreign import parse
+from onebaton.upgrade.adoption.image import find_target, read_login
 from onebaton.usecases import support
-from onebaton.workflows.target import own_secrets
+from onebaton.usecases.shared.target import own_secrets
 
 PASSWORD = "t0k/en@1"
 KEY = "-----BEGIN PGP PUBLIC KEY BLOCK-----\n\nmQINBF\n-----END PGP PUBLIC KEY BLOCK-----\n"
@@ -70,7 +70,7 @@ def servers(monkeypatch):
         for system in ("Debian/12", "Debian/13"):
             community.announce(f"repo/7.4/{system}", "7.4.0")
             enterprise.announce(f"repo/7.4/{system}", "7.4.2")
-        monkeypatch.setattr("onebaton.config.starter.VENDOR", f"{community.url}/repo")
+        monkeypatch.setattr("onebaton.core.config.starter.VENDOR", f"{community.url}/repo")
         yield SimpleNamespace(
             community=f"{community.url}/repo", enterprise=f"{enterprise.url}/repo", logins=logins
         )
@@ -126,7 +126,7 @@ def test_adopt_sends_a_copy_of_one_auth_as_it_is_and_ignores_the_login_in_git(mo
         sessions.append(session)
         raise UnavailableError("no connection")
 
-    monkeypatch.setattr("onebaton.adoption.adopt.OneZone", connect)
+    monkeypatch.setattr("onebaton.upgrade.adoption.adopt.OneZone", connect)
     options = ["--password-file", "pw", "--ssh-key", "key", "--repository-login", str(LOGIN)]
     assert main(["adopt", "127.0.0.1", *options]) == UnavailableError.status
     assert sessions == [Secret("oneadmin:hunter2")]
@@ -233,7 +233,7 @@ esac
 def test_the_front_end_prints_the_vendors_key_of_rpm_and_no_login(tmp_path):
     Path("rpm").write_text(RPM)
     Path("rpm").chmod(0o755)
-    own = shell.text_of("adoption/foreign.sh").splitlines()
+    own = shell.text_of("upgrade/adoption/foreign.sh").splitlines()
     functions = "\n".join(line for line in own if line.startswith(("coded()", "no_login()")))
     rpm = "\n".join(own[next(n for n, line in enumerate(own) if "gpg-pubkey" in line) :])
     env = {"PATH": f"{tmp_path}:{os.environ['PATH']}"}

@@ -9,8 +9,8 @@ from tests.unit.adoption.test_draft import found, printed
 from tests.unit.adoption.test_inventory import Machine
 from tests.unit.adoption.test_services import with_fates, with_service
 
-from onebaton.adoption.draft import describe
-from onebaton.adoption.inventory import without_fate
+from onebaton.upgrade.adoption.draft import describe
+from onebaton.upgrade.adoption.inventory import without_fate
 
 UNIT = "/etc/systemd/system/report.service"
 

@@ -6,16 +6,16 @@ import pytest
 from tests.fakes.cluster_config import cluster_config
 from tests.unit.adoption.test_draft import found, printed, written
 
-from onebaton.adoption.draft import describe
-from onebaton.adoption.inventory import Inventory, fate_of
-from onebaton.adoption.item import Item
-from onebaton.adoption.network import find_items
-from onebaton.adoption.podman import Hosting
-from onebaton.adoption.scan import Scan
-from onebaton.config.host_rules import PODMAN_RULES
-from onebaton.config.podman import PodmanConfig
-from onebaton.errors import ConfigError
-from onebaton.model.finding import Finding
+from onebaton.core.config.host_rules import PODMAN_RULES
+from onebaton.core.config.podman import PodmanConfig
+from onebaton.core.errors import ConfigError
+from onebaton.core.model.finding import Finding
+from onebaton.upgrade.adoption.draft import describe
+from onebaton.upgrade.adoption.inventory import Inventory, fate_of
+from onebaton.upgrade.adoption.item import Item
+from onebaton.upgrade.adoption.network import find_items
+from onebaton.upgrade.adoption.podman import Hosting
+from onebaton.upgrade.adoption.scan import Scan
 
 SETTINGS = PodmanConfig(hosts=["fe1", "fe2", "fe3"])
 NFS = {"source": "nas:/one", "path": "/srv/one", "type": "nfs4", "options": "defaults"}

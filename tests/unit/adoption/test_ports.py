@@ -6,7 +6,7 @@ import pytest
 from tests.unit.adoption.test_draft import found, printed
 from tests.unit.adoption.test_inventory import Machine
 
-from onebaton.adoption.ports import list_port_notes
+from onebaton.upgrade.adoption.ports import list_port_notes
 
 
 @pytest.mark.parametrize(("version", "count"), [("6.10.5", 0), ("7.4.0", 1)])

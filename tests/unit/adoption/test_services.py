@@ -9,11 +9,11 @@ from tests.fakes.cluster_config import cluster_config
 from tests.unit.adoption.test_draft import found, printed
 from tests.unit.adoption.test_inventory import Machine
 
-from onebaton.adoption.draft import describe
-from onebaton.adoption.inventory import review, without_fate
-from onebaton.adoption.proposal import propose
-from onebaton.config.inventory import InventoryConfig
-from onebaton.zone.datastores import find_container_obstacles
+from onebaton.core.config.inventory import InventoryConfig
+from onebaton.machines.oned.datastores import find_container_obstacles
+from onebaton.upgrade.adoption.draft import describe
+from onebaton.upgrade.adoption.inventory import review, without_fate
+from onebaton.upgrade.adoption.proposal import propose
 
 
 def with_service(package: str, directory: str, system: str = "debian") -> Machine:

@@ -6,10 +6,10 @@ from ipaddress import IPv4Address, IPv4Interface
 import pytest
 from tests.unit.adoption.test_draft import printed
 
-from onebaton.adoption.foreign import parse
-from onebaton.adoption.solo import Solo, choose_addresses
-from onebaton.errors import RefusedError
-from onebaton.model.references import read_references
+from onebaton.core.errors import RefusedError
+from onebaton.core.model.references import read_references
+from onebaton.upgrade.adoption.foreign import parse
+from onebaton.upgrade.adoption.solo import Solo, choose_addresses
 
 OWN, ADDITIONAL = IPv4Interface("10.0.0.11/24"), IPv4Interface("10.0.0.100/24")
 FREE = [IPv4Address("10.0.0.12")]

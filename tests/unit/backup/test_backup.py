@@ -2,7 +2,12 @@
 
 import pytest
 
-from onebaton.backup.backup import (
+from onebaton.core.config.aws import AwsConfig
+from onebaton.core.config.kvm import KvmConfig
+from onebaton.core.errors import RefusedError
+from onebaton.core.model.node import Node, NodeSpec, NodeState
+from onebaton.machines.image.catalogue import PackageRow, changed_packages
+from onebaton.maintenance.backup.backup import (
     FILES,
     NAME,
     LatestBackup,
@@ -10,14 +15,9 @@ from onebaton.backup.backup import (
     place_of,
     read_backups,
 )
-from onebaton.backup.restic import Snapshot, locate
-from onebaton.backup.restore import RestoreRecord, require_gone
-from onebaton.config.aws import AwsConfig
-from onebaton.config.kvm import KvmConfig
-from onebaton.errors import RefusedError
-from onebaton.image.catalogue import PackageRow, changed_packages
-from onebaton.model.node import Node, NodeSpec, NodeState
-from onebaton.report.status import restorable
+from onebaton.maintenance.backup.restic import Snapshot, locate
+from onebaton.maintenance.backup.restore import RestoreRecord, require_gone
+from onebaton.output.report.status import restorable
 
 FOREIGN = "one3 (10.0.0.3)"
 

@@ -4,13 +4,13 @@ from types import SimpleNamespace
 
 from pydantic import TypeAdapter
 
-from onebaton.backup.backup import DATABASE, DISKS, FILES, NAME
-from onebaton.backup.catalogue import ARCHIVE_KIB, Catalogue, Stored, divide
-from onebaton.backup.restic import Snapshot
-from onebaton.config.schema import KeepConfig
-from onebaton.localfiles.model import Copy, Entry
-from onebaton.model.node import SshTarget
+from onebaton.core.config.schema import KeepConfig
+from onebaton.core.model.node import SshTarget
+from onebaton.maintenance.backup.backup import DATABASE, DISKS, FILES, NAME
+from onebaton.maintenance.backup.catalogue import ARCHIVE_KIB, Catalogue, Stored, divide
+from onebaton.maintenance.backup.restic import Snapshot
 from onebaton.usecases.backup import prune_backups
+from onebaton.zone.localfiles.model import Copy, Entry
 
 
 def stored(name: str, archive: str, size_kib: int = 1) -> Stored:

@@ -2,8 +2,8 @@
 
 import pytest
 
-from onebaton.backup.restic_errors import NoRepositoryError, explain
-from onebaton.process import REMEDY, Completed, ProgramError
+from onebaton.core.process import REMEDY, Completed, ProgramError
+from onebaton.maintenance.backup.restic_errors import NoRepositoryError, explain
 
 OPENING = "Fatal: unable to open config file: Stat: "
 

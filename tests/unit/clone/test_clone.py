@@ -7,7 +7,13 @@ from ipaddress import IPv4Network
 import pytest
 from tests.fakes.store import MemoryStore
 
-from onebaton.clone.clone import (
+from onebaton.core.config.aws import AwsConfig
+from onebaton.core.config.load import load
+from onebaton.core.config.schema import ClusterConfig, StagesConfig
+from onebaton.core.config.yaml_file import written
+from onebaton.core.errors import ConfigError, RefusedError
+from onebaton.core.model.node import ClonePhase
+from onebaton.maintenance.clone.clone import (
     Clone,
     choose_addresses,
     derive_config,
@@ -18,15 +24,9 @@ from onebaton.clone.clone import (
     remembered,
     zone_name,
 )
-from onebaton.clone.isolation import Place, list_endpoints
-from onebaton.clone.scrub import Production, ScrubRule, read
-from onebaton.config.aws import AwsConfig
-from onebaton.config.load import load
-from onebaton.config.schema import ClusterConfig, StagesConfig
-from onebaton.config.yaml_file import written
-from onebaton.errors import ConfigError, RefusedError
-from onebaton.model.node import ClonePhase
-from onebaton.report.status import clone_row, label
+from onebaton.maintenance.clone.isolation import Place, list_endpoints
+from onebaton.maintenance.clone.scrub import Production, ScrubRule, read
+from onebaton.output.report.status import clone_row, label
 
 CLUSTER = """\
 zone:

@@ -9,7 +9,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from onebaton.clone.scrub import (
+from onebaton.core.model.secret import Secret
+from onebaton.core.model.zone import Server
+from onebaton.machines.node.database.object_xml import edited, elements, selector
+from onebaton.maintenance.clone.scrub import (
     Identity,
     ScrubRule,
     changes,
@@ -20,9 +23,6 @@ from onebaton.clone.scrub import (
     stored,
     zone_body,
 )
-from onebaton.model.secret import Secret
-from onebaton.model.zone import Server
-from onebaton.node.database.object_xml import edited, elements, selector
 
 RECORDED = Path(__file__).parents[2] / "contract" / "recorded"
 IDENTITY = Identity(

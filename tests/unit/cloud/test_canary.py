@@ -8,9 +8,9 @@ import pytest
 from tests.fakes.clock import VirtualClock
 from tests.fakes.reporter import ListReporter
 
-from onebaton.cloud.canary import DONE, RUNNING, UNDEPLOYED, Canary
-from onebaton.concurrency.waiting import wait_for
-from onebaton.errors import StepFailedError
+from onebaton.checks.cloud.canary import DONE, RUNNING, UNDEPLOYED, Canary
+from onebaton.core.concurrency.waiting import wait_for
+from onebaton.core.errors import StepFailedError
 
 VM = (
     "<VM><STATE>{}</STATE><LCM_STATE>{}</LCM_STATE><HISTORY_RECORDS><HISTORY><HID>4</HID>"

@@ -1,6 +1,6 @@
 """Which results of the checks are failures, and what is checked at all."""
 
-from onebaton.cloud.checks import (
+from onebaton.checks.cloud.checks import (
     NOT_SHARED,
     Result,
     confirmed,
@@ -10,9 +10,9 @@ from onebaton.cloud.checks import (
     passed,
     without_local_files,
 )
-from onebaton.cloud.compare import _count
-from onebaton.cloud.probe import REVERSE_TOTAL, choose_reverse_logins, parse_targets
-from onebaton.model.finding import Finding
+from onebaton.checks.cloud.compare import _count
+from onebaton.checks.cloud.probe import REVERSE_TOTAL, choose_reverse_logins, parse_targets
+from onebaton.core.model.finding import Finding
 
 OK, DOWN = Result("ok"), Result("fail", "No route to host")
 TARGETS = """\

@@ -2,10 +2,10 @@
 
 import pytest
 
-from onebaton.cloud.exposure import Reach
-from onebaton.cloud.probe import Services
-from onebaton.model.node import SshTarget
-from onebaton.node.access.reachability import FILTERED, OPEN
+from onebaton.checks.cloud.exposure import Reach
+from onebaton.checks.cloud.probe import Services
+from onebaton.core.model.node import SshTarget
+from onebaton.machines.node.access.reachability import FILTERED, OPEN
 
 OLD, NEW = "192.0.2.5", SshTarget("z-a1", "192.0.2.11")
 

@@ -3,7 +3,7 @@
 import os
 import subprocess
 
-from onebaton import shell
+from onebaton.core import shell
 
 PROGRAMS = {
     "runuser": 'shift 3; exec "$@"',
@@ -16,7 +16,9 @@ def test_the_last_line_is_the_script_s_own_even_if_ssh_delivers_earlier_errors_l
         (tmp_path / name).write_text(f"#!/bin/sh\n{text}\n")
         (tmp_path / name).chmod(0o755)
     remote = "# a name\necho no such package >&2\necho answer"
-    script = shell.script("cloud/logins.sh", remote=remote, forward="no", at_once=1, deadline_s=30)
+    script = shell.script(
+        "checks/cloud/logins.sh", remote=remote, forward="no", at_once=1, deadline_s=30
+    )
     output = subprocess.check_output(
         ["bash", "-euo", "pipefail", "-c", script],
         input="kvm1\n",

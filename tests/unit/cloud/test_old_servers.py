@@ -5,13 +5,13 @@ from types import SimpleNamespace
 import pytest
 from tests.fakes.cluster_config import cluster_config
 
-from onebaton.cloud.compare import SshCloud
-from onebaton.cloud.guard import Generations
-from onebaton.cloud.probe import Probe
-from onebaton.errors import StepFailedError
-from onebaton.model.finding import Verdict
-from onebaton.model.node import SshTarget
-from onebaton.process import Completed
+from onebaton.checks.cloud.compare import SshCloud
+from onebaton.checks.cloud.guard import Generations
+from onebaton.checks.cloud.probe import Probe
+from onebaton.core.errors import StepFailedError
+from onebaton.core.model.finding import Verdict
+from onebaton.core.model.node import SshTarget
+from onebaton.core.process import Completed
 
 NEW, *OLD = (SshTarget(name, "127.0.0.1") for name in ("new", "leader", "follower"))
 #: The item, its row in the database, its script, and that script's good and bad answer.
@@ -38,7 +38,9 @@ class Machines:
         answers = {"reverse_login": HOST[3], "logins": HOST[3], "identity": f"set {host.name}"}
         answers["targets"] = self.row if host == NEW else self.at_cut
         answers[self.script] = self.bad if host in self.failing else self.good
-        said = next((text for name, text in answers.items() if f"# cloud/{name}.sh" in script), "")
+        said = next(
+            (text for name, text in answers.items() if f"# checks/cloud/{name}.sh" in script), ""
+        )
         return Completed((), 0, said, "")
 
     def check(self, passed=(), accepted=(), meanwhile=lambda: None):

@@ -2,8 +2,8 @@
 
 import pytest
 
-from onebaton.cloud.checks import Result
-from onebaton.cloud.references import is_comparable
+from onebaton.checks.cloud.checks import Result
+from onebaton.checks.cloud.references import is_comparable
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,7 @@
 
 import pytest
 
-from onebaton.cloud.removed import Origins, Removal, Unit, list_departures
+from onebaton.checks.cloud.removed import Origins, Removal, Unit, list_departures
 
 GATE, ONED, NGINX = "opennebula-gate.service", "opennebula.service", "nginx.service"
 PORTS = {5030: GATE, 2633: ONED, 2101: ONED, 8443: NGINX}

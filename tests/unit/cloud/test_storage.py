@@ -5,8 +5,8 @@ import subprocess
 
 import pytest
 
-from onebaton import shell
-from onebaton.cloud.storage import compare_directories, parse_directories
+from onebaton.checks.cloud.storage import compare_directories, parse_directories
+from onebaton.core import shell
 
 FINDMNT = (
     'for p; do :; done; case $(realpath "$p") in */nfs*) echo nfs4 /x /;; *) echo ext4 / /;; esac'
@@ -25,7 +25,7 @@ def read(tmp_path):
             (tmp_path / "bin" / program).write_text(f"#!/bin/sh\n{text}\n")
             (tmp_path / "bin" / program).chmod(0o755)
         output = subprocess.check_output(
-            ["bash", "-euo", "pipefail", "-c", shell.script("cloud/storage.sh")],
+            ["bash", "-euo", "pipefail", "-c", shell.script("checks/cloud/storage.sh")],
             input=f"1\t{tmp_path / name}\n",
             env={"PATH": f"{tmp_path}/bin:{os.environ['PATH']}"},
             text=True,

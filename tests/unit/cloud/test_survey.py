@@ -11,13 +11,13 @@ from tests.fakes.desired import desired
 from tests.fakes.hypervisors import software
 from tests.fakes.planned.zone import zone
 
-from onebaton.cloud import probe
-from onebaton.cloud.survey import survey_cloud
-from onebaton.errors import StepFailedError, UnavailableError
-from onebaton.model.facts import Unknown
-from onebaton.model.survey import CloudSurvey, DriverUser, HostMemory, HostSoftware
-from onebaton.process import Completed
-from onebaton.zone.api import OneZone
+from onebaton.checks.cloud import probe
+from onebaton.checks.cloud.survey import survey_cloud
+from onebaton.core.errors import StepFailedError, UnavailableError
+from onebaton.core.model.facts import Unknown
+from onebaton.core.model.survey import CloudSurvey, DriverUser, HostMemory, HostSoftware
+from onebaton.core.process import Completed
+from onebaton.machines.oned.api import OneZone
 
 #: Each machine is a directory, with its os-release and its package manager's output.
 TOOLS = {

@@ -8,12 +8,12 @@ import typer
 
 from onebaton import main
 from onebaton.commands.clones import clone_app
-from onebaton.model.node import ClonePhase
-from onebaton.report import tables
-from onebaton.report.status import CloneRow, ClonesView, CloneView
+from onebaton.core.model.node import ClonePhase
+from onebaton.core.views import RehearsalView
+from onebaton.output.report import tables
+from onebaton.output.report.status import CloneRow, ClonesView, CloneView
 from onebaton.usecases import clones, rehearse
 from onebaton.usecases.cloning import RESERVED, CloneRequest
-from onebaton.views import RehearsalView
 
 ROW = CloneRow(
     name="old",

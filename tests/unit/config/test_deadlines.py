@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 from tests.fakes.cluster_config import cluster_config
 
-from onebaton.config.schema import Timeouts
-from onebaton.cutover.limits import allowed_outage_s
-from onebaton.review.settings import changed_settings, settings_of
+from onebaton.core.config.schema import Timeouts
+from onebaton.output.review.settings import changed_settings, settings_of
+from onebaton.upgrade.cutover.limits import allowed_outage_s
 
 EMULATED = {"kind": "kvm", "hosts": ["qemu:///system"], "emulated": True}
 

@@ -6,20 +6,20 @@ from pathlib import Path
 import pytest
 from ruamel.yaml import YAML
 
-from onebaton.config.base import check_base
-from onebaton.config.distributions import (
+from onebaton.core.config.base import check_base
+from onebaton.core.config.distributions import (
     baseline,
     choose_for_release,
     distributions,
     named_by_base,
 )
-from onebaton.config.load import load
-from onebaton.config.repository import RepositoryConfig
-from onebaton.config.schema import ClusterConfig, ImageConfig
-from onebaton.config.starter import Choices, render_config
-from onebaton.errors import ConfigError
-from onebaton.image.recipe import debian_packages, ingredients, script_order
-from onebaton.templates import part
+from onebaton.core.config.load import load
+from onebaton.core.config.repository import RepositoryConfig
+from onebaton.core.config.schema import ClusterConfig, ImageConfig
+from onebaton.core.config.starter import Choices, render_config
+from onebaton.core.errors import ConfigError
+from onebaton.core.templates import part
+from onebaton.machines.image.recipe import debian_packages, ingredients, script_order
 
 VENDOR = "https://downloads.opennebula.io/repo/7.4"
 TRIXIE = named_by_base("trixie")

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from onebaton import process
-from onebaton.errors import UnavailableError
+from onebaton.core import process
+from onebaton.core.errors import UnavailableError
 from onebaton.main import main
 
 

@@ -6,9 +6,9 @@ import tarfile
 import pydantic
 import pytest
 
-from onebaton.config.inventory import InventoryConfig, is_accepted
-from onebaton.errors import ConfigError
-from onebaton.image import baked
+from onebaton.core.config.inventory import InventoryConfig, is_accepted
+from onebaton.core.errors import ConfigError
+from onebaton.machines.image import baked
 
 
 def fates(**lists: object) -> InventoryConfig:

@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from onebaton.config import load as module
-from onebaton.config.aws import AwsConfig
-from onebaton.config.inventory import DeclaredConfig
-from onebaton.config.load import load, schema
-from onebaton.config.podman import PodmanConfig
-from onebaton.config.types import secrets_in
-from onebaton.errors import ConfigError, Status
+from onebaton.core.config import load as module
+from onebaton.core.config.aws import AwsConfig
+from onebaton.core.config.inventory import DeclaredConfig
+from onebaton.core.config.load import load, schema
+from onebaton.core.config.podman import PodmanConfig
+from onebaton.core.config.types import secrets_in
+from onebaton.core.errors import ConfigError, Status
 
 GOOD = """\
 zone:

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import typer
 
-from onebaton.config.workflow_files import (
+from onebaton.core.config.workflow_files import (
     Cluster,
     System,
     choose_slug,

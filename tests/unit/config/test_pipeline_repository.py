@@ -6,11 +6,11 @@ from pathlib import Path
 import pytest
 from tests.tools.pipelines.runner import EXAMPLE, git, read_yaml
 
-from onebaton.config import pipeline
-from onebaton.config.pipeline import fit_pipeline, write_pipeline
-from onebaton.config.starter import Choices, write_config
-from onebaton.config.workflow_files import System
-from onebaton.errors import UsageError
+from onebaton.core.config import pipeline
+from onebaton.core.config.pipeline import fit_pipeline, write_pipeline
+from onebaton.core.config.starter import Choices, write_config
+from onebaton.core.config.workflow_files import System
+from onebaton.core.errors import UsageError
 from onebaton.main import main
 
 WHEEL = b"PK\r\n$Id: x $\n"

@@ -3,8 +3,8 @@
 import pytest
 from tests.unit.config.test_load import GOOD
 
-from onebaton.config.load import load
-from onebaton.errors import ConfigError
+from onebaton.core.config.load import load
+from onebaton.core.errors import ConfigError
 
 
 def read(tmp_path, url, platform="podman"):

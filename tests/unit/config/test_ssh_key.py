@@ -5,12 +5,12 @@ from pathlib import Path
 import pytest
 from tests.fakes.reporter import ListReporter
 
-from onebaton import process
-from onebaton.config.load import load
-from onebaton.config.schema import SshConfig
-from onebaton.errors import ConfigError, UsageError
+from onebaton.core import process
+from onebaton.core.config.load import load
+from onebaton.core.config.schema import SshConfig
+from onebaton.core.errors import ConfigError, UsageError
+from onebaton.machines.platform.factory import _common_arguments
 from onebaton.main import main
-from onebaton.platform.factory import _common_arguments
 
 
 def generate(key: Path, options: str, passphrase: str = "") -> str:

@@ -6,11 +6,11 @@ from typing import get_args
 import pytest
 from ruamel.yaml import YAML
 
-from onebaton.config.aws import AwsConfig
-from onebaton.config.kvm import KvmConfig
-from onebaton.config.load import load
-from onebaton.config.podman import PodmanConfig
-from onebaton.config.schema import (
+from onebaton.core.config.aws import AwsConfig
+from onebaton.core.config.kvm import KvmConfig
+from onebaton.core.config.load import load
+from onebaton.core.config.podman import PodmanConfig
+from onebaton.core.config.schema import (
     ClusterConfig,
     DatabaseConfig,
     Gates,
@@ -25,9 +25,9 @@ from onebaton.config.schema import (
     StagesConfig,
     Timeouts,
 )
-from onebaton.config.starter import PLATFORMS, Choices, render_config, write_config
-from onebaton.config.types import SecretSource, Section, describe_settings, kind_of
-from onebaton.errors import ConfigError, UsageError
+from onebaton.core.config.starter import PLATFORMS, Choices, render_config, write_config
+from onebaton.core.config.types import SecretSource, Section, describe_settings, kind_of
+from onebaton.core.errors import ConfigError, UsageError
 from onebaton.main import main
 
 CHOICES = Choices("podman", "lab", "6.10.5", None, full=True)

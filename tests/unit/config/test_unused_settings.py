@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from onebaton.config.load import load
-from onebaton.errors import ConfigError
+from onebaton.core.config.load import load
+from onebaton.core.errors import ConfigError
 
 RELEASE = Path(__file__).parents[2] / "simulation/releases/040cb993"
 

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from onebaton.config.yaml_file import YamlFile
-from onebaton.errors import ConfigError
+from onebaton.core.config.yaml_file import YamlFile
+from onebaton.core.errors import ConfigError
 
 
 def read(directory: Path, text: str) -> dict[str, object]:

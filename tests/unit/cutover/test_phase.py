@@ -7,9 +7,9 @@ from tests.fakes.desired import desired
 from tests.fakes.planned.seen import PRIOR
 from tests.fakes.planned.zone import zone
 
-from onebaton.cutover.phase import CutFacts, Phase, phase_of
-from onebaton.model.facts import LogPosition, PremigratedCopy, PremigrationStage
-from onebaton.model.image import Schema
+from onebaton.core.model.facts import LogPosition, PremigratedCopy, PremigrationStage
+from onebaton.core.model.image import Schema
+from onebaton.upgrade.cutover.phase import CutFacts, Phase, phase_of
 
 HELD, RELEASED = PremigrationStage.HELD, PremigrationStage.RELEASED
 INDEX = 100

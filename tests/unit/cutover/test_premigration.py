@@ -2,14 +2,14 @@
 
 import pytest
 
-from onebaton.model.zone import Server
-from onebaton.node.database import object_xml
-from onebaton.node.database.digests import Contents
-from onebaton.node.database.mariadb import rehearsal_names, standby_names
-from onebaton.node.database.tables import Column, Table, parse_tables
-from onebaton.node.migration.change_log import exchange_sql, summary_sql, trigger_name
-from onebaton.node.raft.parity import OWN_ATTRIBUTE
-from onebaton.rehearsal import migrations
+from onebaton.core.model.zone import Server
+from onebaton.machines.node.database import object_xml
+from onebaton.machines.node.database.digests import Contents
+from onebaton.machines.node.database.mariadb import rehearsal_names, standby_names
+from onebaton.machines.node.database.tables import Column, Table, parse_tables
+from onebaton.machines.node.migration.change_log import exchange_sql, summary_sql, trigger_name
+from onebaton.machines.node.raft.parity import OWN_ATTRIBUTE
+from onebaton.upgrade.rehearsal import migrations
 
 OWN = Server(7, "n7", "http://10.0.0.7:2633/RPC2", "10.0.0.7:2634")
 BODY = (

@@ -9,17 +9,17 @@ from tests.fakes.desired import SCHEMA, desired, image, next_release
 from tests.fakes.planned.plans import carry_out, ids
 from tests.fakes.planned.zone import Lab, zone
 
-from onebaton.cutover.finalize import plan_finalize
-from onebaton.cutover.step import CutOver
-from onebaton.errors import RefusedError
-from onebaton.model.cutover import CutoverPhase
-from onebaton.model.facts import PremigrationStage
-from onebaton.model.node import NodeState
-from onebaton.planner import plan_roll
-from onebaton.rollback.plan import plan_rollback
-from onebaton.rollout.plan import Plan
-from onebaton.rollout.steps.hand_over import HandOver
-from onebaton.rollout.steps.retire import Retire
+from onebaton.core.errors import RefusedError
+from onebaton.core.model.cutover import CutoverPhase
+from onebaton.core.model.facts import PremigrationStage
+from onebaton.core.model.node import NodeState
+from onebaton.upgrade.cutover.finalize import plan_finalize
+from onebaton.upgrade.cutover.step import CutOver
+from onebaton.upgrade.planner import plan_roll
+from onebaton.upgrade.rollback.plan import plan_rollback
+from onebaton.upgrade.rollout.plan import Plan
+from onebaton.upgrade.rollout.steps.hand_over import HandOver
+from onebaton.upgrade.rollout.steps.retire import Retire
 
 #: More than any cut-over of nine nodes with a few crashes takes.
 ENOUGH = 200

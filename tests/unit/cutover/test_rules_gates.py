@@ -7,11 +7,11 @@ from tests.fakes.desired import NEXT_SCHEMA, desired, image, lost, next_release
 from tests.fakes.planned.plans import blockers
 from tests.fakes.planned.zone import Lab, zone
 
-from onebaton.cutover.rules import duration
-from onebaton.errors import RefusedError
-from onebaton.model.image import Schema
-from onebaton.model.losses import NO_LOSSES, AcceptedLosses
-from onebaton.planner import plan_roll
+from onebaton.core.errors import RefusedError
+from onebaton.core.model.image import Schema
+from onebaton.core.model.losses import NO_LOSSES, AcceptedLosses
+from onebaton.upgrade.cutover.rules import duration
+from onebaton.upgrade.planner import plan_roll
 
 
 def reasons(lab: Lab) -> list[str]:

@@ -4,13 +4,13 @@ from unittest.mock import Mock
 
 import pytest
 
-from onebaton import shell
-from onebaton.cutover.nodes import standby
-from onebaton.errors import DeadlineError, StepFailedError
-from onebaton.model.node import SshTarget
-from onebaton.model.secret import Secret
-from onebaton.node.migration.rpc import api_on_node, post_on_node, response_body
-from onebaton.zone.api import FailedCallError, NoAnswerError
+from onebaton.core import shell
+from onebaton.core.errors import DeadlineError, StepFailedError
+from onebaton.core.model.node import SshTarget
+from onebaton.core.model.secret import Secret
+from onebaton.machines.node.migration.rpc import api_on_node, post_on_node, response_body
+from onebaton.machines.oned.api import FailedCallError, NoAnswerError
+from onebaton.upgrade.cutover.nodes import standby
 
 NODE = SshTarget("n4", "10.0.0.14")
 CONF = """FEDERATION = [ MODE = "STANDALONE", ZONE_ID = 0, SERVER_ID = 4, MASTER_ONED = "" ]
@@ -93,7 +93,7 @@ def test_without_a_configuration_nothing_is_held():
 
 def test_the_unit_cannot_start_without_its_fence():
     script = shell.script(
-        "cutover/nodes/hold_prepare.sh", token="t", hooks="/a b", vips="10.0.0.100"
+        "upgrade/cutover/nodes/hold_prepare.sh", token="t", hooks="/a b", vips="10.0.0.100"
     )
     before, _, after = script.rpartition("\nkill_oned\n")
     # What keeps systemd from reviving it comes before what it would revive is killed.

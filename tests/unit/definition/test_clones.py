@@ -1,7 +1,7 @@
 """The repository's configuration in a clone."""
 
-from onebaton.configuration.overlay.model import Entry
-from onebaton.definition.clones import fit_to_clone
+from onebaton.machines.definition.clones import fit_to_clone
+from onebaton.machines.node_files.overlay.model import Entry
 
 ONED, FLOW, HOOK = "etc/one/oned.conf", "etc/one/oneflow-server.conf", "var/lib/one/remotes/hooks/a"
 

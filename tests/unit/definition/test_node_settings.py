@@ -5,13 +5,13 @@ from base64 import b64encode
 import pytest
 from tests.fakes.simulated.context import make_folder
 
-from onebaton.config.aws import AwsConfig
-from onebaton.config.kvm import KvmConfig
-from onebaton.config.load import load
-from onebaton.config.podman import PodmanConfig
-from onebaton.config.schema import ModuleConfig
-from onebaton.definition.settings import PLATFORM_SETTINGS, list_settings
-from onebaton.definition.unrecorded import parse_definition
+from onebaton.core.config.aws import AwsConfig
+from onebaton.core.config.kvm import KvmConfig
+from onebaton.core.config.load import load
+from onebaton.core.config.podman import PodmanConfig
+from onebaton.core.config.schema import ModuleConfig
+from onebaton.machines.definition.settings import PLATFORM_SETTINGS, list_settings
+from onebaton.machines.definition.unrecorded import parse_definition
 
 MORE = """oned: {log_retention: 5000, limit_purge: 100000}
 inventory:

@@ -5,9 +5,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from onebaton.divergence.model import Row, Verb, Write
-from onebaton.divergence.statements import parse, read_basis, write_repair
-from onebaton.node.database.mariadb import literal
+from onebaton.machines.node.database.mariadb import literal
+from onebaton.zone.divergence.model import Row, Verb, Write
+from onebaton.zone.divergence.statements import parse, read_basis, write_repair
 
 VM, HISTORY = Row("vm_pool", (("oid", b"12"),)), Row("history", (("vid", b"12"), ("seq", b"3")))
 

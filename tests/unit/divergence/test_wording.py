@@ -1,7 +1,7 @@
 """How a difference is shown."""
 
-from onebaton.divergence.model import Cause, Difference, Row
-from onebaton.divergence.wording import describe_all
+from onebaton.zone.divergence.model import Cause, Difference, Row
+from onebaton.zone.divergence.wording import describe_all
 
 
 def describe(*bodies: str | None) -> str:

@@ -5,10 +5,10 @@ import sqlite3
 
 import pytest
 
-from onebaton.federation.api import NO_CHANGE, OneFederation
-from onebaton.model.federation import NO_RECORD, SHARED_TABLES
-from onebaton.node.raft.raft_log import NO_INDEX, encode
-from onebaton.zone.api import PAGE
+from onebaton.core.model.federation import NO_RECORD, SHARED_TABLES
+from onebaton.machines.node.raft.raft_log import NO_INDEX, encode
+from onebaton.machines.oned.api import PAGE
+from onebaton.zone.federation.api import NO_CHANGE, OneFederation
 
 AT = "http://10.0.0.100:2633/RPC2"
 

@@ -4,11 +4,11 @@ import pytest
 from tests.fakes.simulated.context import make_folder
 from tests.unit.clone.test_clone import CLONE
 
-from onebaton.clone.clone import derive_config
-from onebaton.config.load import load
-from onebaton.errors import ConfigError
-from onebaton.model.secret import Secret
-from onebaton.node import oned_conf
+from onebaton.core.config.load import load
+from onebaton.core.errors import ConfigError
+from onebaton.core.model.secret import Secret
+from onebaton.machines.node import oned_conf
+from onebaton.maintenance.clone.clone import derive_config
 
 MASTER = "http://10.1.0.100:2633/RPC2"
 SLAVE = f"role: slave, master: '{MASTER}'"

@@ -7,14 +7,14 @@ from tests.fakes.desired import desired, next_release
 from tests.fakes.examiner import HOOK, VIP, sound
 from tests.fakes.planned.zone import Lab, zone
 
-from onebaton.health.check import DoctorInputs
-from onebaton.health.checkup import Checkup, Reading
-from onebaton.health.doctor import find_blockers, without_busy_members
-from onebaton.model.facts import Examination, Unknown
-from onebaton.model.finding import Finding, Verdict
-from onebaton.model.zone import Transients
-from onebaton.planner import plan_roll
-from onebaton.rollout.situation import Situation
+from onebaton.checks.health.check import DoctorInputs
+from onebaton.checks.health.checkup import Checkup, Reading
+from onebaton.checks.health.doctor import find_blockers, without_busy_members
+from onebaton.core.model.facts import Examination, Unknown
+from onebaton.core.model.finding import Finding, Verdict
+from onebaton.core.model.zone import Transients
+from onebaton.upgrade.planner import plan_roll
+from onebaton.upgrade.rollout.situation import Situation
 
 
 def looked_at(lab: Lab, **others: Examination) -> Checkup:

@@ -14,12 +14,12 @@ from tests.fakes.planned.machine import Machine
 from tests.fakes.planned.seen import SeenZone
 from tests.fakes.planned.zone import zone
 
-from onebaton.health import host_checks
-from onebaton.health.check import Diagnosis, DoctorInputs
-from onebaton.health.checkup import Checkup, Reading
-from onebaton.health.doctor import CHECKS, diagnose
-from onebaton.health.fault_search import Impact, search_faults
-from onebaton.model.facts import (
+from onebaton.checks.health import host_checks
+from onebaton.checks.health.check import Diagnosis, DoctorInputs
+from onebaton.checks.health.checkup import Checkup, Reading
+from onebaton.checks.health.doctor import CHECKS, diagnose
+from onebaton.checks.health.fault_search import Impact, search_faults
+from onebaton.core.model.facts import (
     ConfigChange,
     Examination,
     RaftHook,
@@ -27,20 +27,20 @@ from onebaton.model.facts import (
     Undecided,
     Unknown,
 )
-from onebaton.model.finding import Finding, Verdict
-from onebaton.model.image import Schema
-from onebaton.model.node import NodeSpec
-from onebaton.model.references import Reference
-from onebaton.model.survey import CloudSurvey, DriverUser
-from onebaton.model.world import Health, World
-from onebaton.model.zone import RaftState, Transient, Transients
-from onebaton.planner import plan_roll
-from onebaton.rollout.desired import CutoverOptions, Replacement
-from onebaton.rollout.gates import GATES, same_schema
-from onebaton.rollout.progress import AT_REST, PendingChanges
-from onebaton.rollout.situation import Situation
-from onebaton.rollout.steps.join import Join
-from onebaton.views import TableRow
+from onebaton.core.model.finding import Finding, Verdict
+from onebaton.core.model.image import Schema
+from onebaton.core.model.node import NodeSpec
+from onebaton.core.model.references import Reference
+from onebaton.core.model.survey import CloudSurvey, DriverUser
+from onebaton.core.model.world import Health, World
+from onebaton.core.model.zone import RaftState, Transient, Transients
+from onebaton.core.views import TableRow
+from onebaton.upgrade.planner import plan_roll
+from onebaton.upgrade.rollout.desired import CutoverOptions, Replacement
+from onebaton.upgrade.rollout.gates import GATES, same_schema
+from onebaton.upgrade.rollout.progress import AT_REST, PendingChanges
+from onebaton.upgrade.rollout.situation import Situation
+from onebaton.upgrade.rollout.steps.join import Join
 
 NOTHING_IN_FLIGHT = Transients((), 12, complete=True)
 ONE_HOST = survey_of(kvm1=software())

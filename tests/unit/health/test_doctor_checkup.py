@@ -11,13 +11,13 @@ from tests.fakes.desired import desired
 from tests.fakes.examiner import FakeExaminer, sound
 from tests.fakes.simulated.tool import Tool, running_zone
 
-from onebaton import shell
-from onebaton.errors import StepFailedError
-from onebaton.health.checkup import Reading, collect_checkup
-from onebaton.model.facts import Unknown
-from onebaton.model.zone import Transient
-from onebaton.node.inspection import facts
-from onebaton.zone.api import image_state, vm_state
+from onebaton.checks.health.checkup import Reading, collect_checkup
+from onebaton.core import shell
+from onebaton.core.errors import StepFailedError
+from onebaton.core.model.facts import Unknown
+from onebaton.core.model.zone import Transient
+from onebaton.machines.node.inspection import facts
+from onebaton.machines.oned.api import image_state, vm_state
 
 LEADER_HOOK = 'RAFT_LEADER_HOOK = [ COMMAND = "raft/vip.sh", ARGUMENTS = "leader eth0 1.2.3.4/8" ]'
 NETWORK = 'NETWORK = [ ADDRESS = "0.0.0.0", MONITOR_ADDRESS = "10.0.0.100", PORT = 4124 ]'
@@ -114,9 +114,8 @@ def statements(conf: str, folder) -> dict[str, str]:
     """Digest of each statement, as the script makes it on a machine."""
     path = folder / "oned.conf"
     path.write_text(conf)
-    script = (
-        f"{shell.script('node/inspection/read_conf.sh')}\nstatements {path} 0 | digests '%s=%s\\n'"
-    )
+    functions = shell.script("machines/node/inspection/read_conf.sh")
+    script = f"{functions}\nstatements {path} 0 | digests '%s=%s\\n'"
     done = subprocess.run(
         ["bash", "--norc", "-euo", "pipefail", "-c", script],
         check=True,

@@ -10,20 +10,20 @@ from tests.fakes.planned.zone import zone
 from tests.fakes.platform import FakePlatform
 from tests.fakes.simulated.cluster import SimulatedCluster, quiet_zone
 
-from onebaton.cutover.step import CutOver
-from onebaton.errors import RefusedError
-from onebaton.health.drift import Drift, DriftInputs, collect_drift_inputs, drift_view
-from onebaton.model.cutover import CutoverPhase, CutoverRecord
-from onebaton.model.facts import Unknown
-from onebaton.model.image import Schema
-from onebaton.model.node import NodeState
-from onebaton.model.world import Health
-from onebaton.model.zone import RaftState
-from onebaton.node.inspection.facts import NodeConfiguration
-from onebaton.planner import plan_roll
-from onebaton.rollout.desired import DesiredState, Replacement
-from onebaton.rollout.progress import AT_REST, PendingChanges, goal_of
-from onebaton.rollout.steps.provision import Destroy, Provision
+from onebaton.checks.health.drift import Drift, DriftInputs, collect_drift_inputs, drift_view
+from onebaton.core.errors import RefusedError
+from onebaton.core.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.core.model.facts import Unknown
+from onebaton.core.model.image import Schema
+from onebaton.core.model.node import NodeState
+from onebaton.core.model.world import Health
+from onebaton.core.model.zone import RaftState
+from onebaton.machines.node.inspection.facts import NodeConfiguration
+from onebaton.upgrade.cutover.step import CutOver
+from onebaton.upgrade.planner import plan_roll
+from onebaton.upgrade.rollout.desired import DesiredState, Replacement
+from onebaton.upgrade.rollout.progress import AT_REST, PendingChanges, goal_of
+from onebaton.upgrade.rollout.steps.provision import Destroy, Provision
 
 OLD = image("6.10.0")
 

@@ -8,16 +8,16 @@ import pytest
 from tests.cases import read_case
 from tests.fakes.cloud import FakeCloud
 
-from onebaton.errors import UnavailableError
-from onebaton.health.check import CloudInputs
-from onebaton.health.evidence import LISTED
-from onebaton.health.fault_checks import judge_faults, list_client_changes
-from onebaton.health.fault_search import search_faults
-from onebaton.model.facts import Unknown
-from onebaton.model.finding import Finding, Verdict
-from onebaton.series.catalogue import list_faults, list_new_faults
-from onebaton.series.faults import Fault
-from onebaton.series.versions import numbers_of
+from onebaton.checks.health.check import CloudInputs
+from onebaton.checks.health.evidence import LISTED
+from onebaton.checks.health.fault_checks import judge_faults, list_client_changes
+from onebaton.checks.health.fault_search import search_faults
+from onebaton.core.errors import UnavailableError
+from onebaton.core.model.facts import Unknown
+from onebaton.core.model.finding import Finding, Verdict
+from onebaton.core.series.catalogue import list_faults, list_new_faults
+from onebaton.core.series.faults import Fault
+from onebaton.core.series.versions import numbers_of
 
 FAULTS = {fault.id: fault for fault in list_faults()}
 NOW = 1_800_000_000

@@ -7,14 +7,14 @@ from tests.fakes.desired import desired
 from tests.fakes.examiner import HOOK, VIP
 from tests.fakes.planned.zone import zone
 
-from onebaton.health import host_checks
-from onebaton.health.check import Check, DoctorInputs
-from onebaton.health.checkup import Checkup
-from onebaton.health.doctor import list_plan_warnings
-from onebaton.model.finding import Verdict
-from onebaton.model.hosts import Placement, Requirement
-from onebaton.model.survey import CloudSurvey, HostMemory
-from onebaton.rollout.situation import Situation
+from onebaton.checks.health import host_checks
+from onebaton.checks.health.check import Check, DoctorInputs
+from onebaton.checks.health.checkup import Checkup
+from onebaton.checks.health.doctor import list_plan_warnings
+from onebaton.core.model.finding import Verdict
+from onebaton.core.model.hosts import Placement, Requirement
+from onebaton.core.model.survey import CloudSurvey, HostMemory
+from onebaton.upgrade.rollout.situation import Situation
 
 OK, W, B = Verdict.OK, Verdict.WARNING, Verdict.BLOCKER
 CHECKS = [value for value in vars(host_checks).values() if isinstance(value, Check)]

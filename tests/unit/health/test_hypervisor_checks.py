@@ -8,18 +8,18 @@ from tests.fakes.examiner import HOOK, VIP
 from tests.fakes.hypervisors import software, survey_of
 from tests.fakes.planned.zone import zone
 
-from onebaton.health import hypervisor_checks
-from onebaton.health.check import Check, Diagnosis, DoctorInputs
-from onebaton.health.checkup import Checkup
-from onebaton.health.evidence import abridge
-from onebaton.health.hypervisor_checks import list_remaining_work
-from onebaton.model.facts import Unknown
-from onebaton.model.finding import Verdict
-from onebaton.model.losses import AcceptedLosses
-from onebaton.model.survey import CloudSurvey, DriverUser, HostSoftware
-from onebaton.rollout.desired import CutoverOptions
-from onebaton.rollout.situation import Situation
-from onebaton.series.catalogue import find_systems
+from onebaton.checks.health import hypervisor_checks
+from onebaton.checks.health.check import Check, Diagnosis, DoctorInputs
+from onebaton.checks.health.checkup import Checkup
+from onebaton.checks.health.evidence import abridge
+from onebaton.checks.health.hypervisor_checks import list_remaining_work
+from onebaton.core.model.facts import Unknown
+from onebaton.core.model.finding import Verdict
+from onebaton.core.model.losses import AcceptedLosses
+from onebaton.core.model.survey import CloudSurvey, DriverUser, HostSoftware
+from onebaton.core.series.catalogue import find_systems
+from onebaton.upgrade.rollout.desired import CutoverOptions
+from onebaton.upgrade.rollout.situation import Situation
 
 OK, W, B, U = Verdict.OK, Verdict.WARNING, Verdict.BLOCKER, Verdict.UNKNOWN
 DRIVERS = hypervisor_checks.removed_drivers

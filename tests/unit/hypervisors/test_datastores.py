@@ -4,8 +4,8 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from onebaton.errors import StepFailedError
-from onebaton.hypervisors.datastores import choose_datastore
+from onebaton.core.errors import StepFailedError
+from onebaton.maintenance.hypervisors.datastores import choose_datastore
 
 
 def store(number, driver, *, kind=1, state=0, cluster=0, free=10, more=""):

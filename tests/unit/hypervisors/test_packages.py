@@ -5,12 +5,12 @@ from types import SimpleNamespace
 from tests.fakes.cluster_config import cluster_config
 from tests.fakes.hypervisors import software
 
-from onebaton import process
-from onebaton.cloud.probe import Probe
-from onebaton.hypervisors import machines
-from onebaton.hypervisors.model import Inspection, Machine
-from onebaton.model.node import SshTarget
-from onebaton.node.access.script_errors import read_error
+from onebaton.checks.cloud.probe import Probe
+from onebaton.core import process
+from onebaton.core.model.node import SshTarget
+from onebaton.machines.node.access.script_errors import read_error
+from onebaton.maintenance.hypervisors import machines
+from onebaton.maintenance.hypervisors.model import Inspection, Machine
 
 FULL_HOST = "uname() { echo kvm1; }; df() { echo 7; }\n"
 

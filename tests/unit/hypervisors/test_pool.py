@@ -7,8 +7,8 @@ from xml.etree import ElementTree as ET
 import pytest
 from tests.cases import read_case
 
-from onebaton.hypervisors.model import Host
-from onebaton.hypervisors.pool import OneHostPool, mark_bridges, parse_vm
+from onebaton.maintenance.hypervisors.model import Host
+from onebaton.maintenance.hypervisors.pool import OneHostPool, mark_bridges, parse_vm
 
 LEADER = SimpleNamespace(version="7.4.0", server=SimpleNamespace(endpoint=""))
 

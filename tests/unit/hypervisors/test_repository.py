@@ -2,10 +2,10 @@ import pytest
 from tests.fakes.cluster_config import cluster_config
 from tests.fakes.hypervisors import software
 
-from onebaton.config.hypervisors import HostUpgradeConfig
-from onebaton.config.repository import RepositoryConfig
-from onebaton.errors import ConfigError
-from onebaton.hypervisors.repository import choose_repository
+from onebaton.core.config.hypervisors import HostUpgradeConfig
+from onebaton.core.config.repository import RepositoryConfig
+from onebaton.core.errors import ConfigError
+from onebaton.maintenance.hypervisors.repository import choose_repository
 
 ROOT = "https://packages.example/repo/7.4"
 

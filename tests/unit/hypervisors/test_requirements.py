@@ -1,6 +1,6 @@
 import pytest
 
-from onebaton.hypervisors.requirements import is_satisfied
+from onebaton.maintenance.hypervisors.requirements import is_satisfied
 
 HOST = {"ID": "3", "CLUSTER_ID": "0", "RACK": "a 1", "SPEED": "2.5"}
 

@@ -1,6 +1,6 @@
 import pytest
 
-from onebaton.hypervisors.sudoers import find_denied
+from onebaton.maintenance.hypervisors.sudoers import find_denied
 
 RULE = "oneadmin ALL=(ALL:ALL) NOPASSWD:SETENV: ONE_NET, ONE_NFS\n"
 ALIASES = "Cmnd_Alias ONE_NET = /sbin/ip link *, /sbin/nft\nCmnd_Alias ONE_NFS = /bin/mount\n"

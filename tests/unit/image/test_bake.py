@@ -8,12 +8,12 @@ from tests.fakes.platform import FakePlatform
 from tests.fakes.reporter import ListReporter
 from tests.fakes.store import MemoryStore
 
-from onebaton.errors import UnreadableError
-from onebaton.image.bake import bake_image
-from onebaton.image.catalogue import Catalogue
-from onebaton.image.recipe import Recipe
-from onebaton.image.trial import TrialFailedError, judge, read_facts, required_schema
-from onebaton.model.image import Image, Schema
+from onebaton.core.errors import UnreadableError
+from onebaton.core.model.image import Image, Schema
+from onebaton.machines.image.bake import bake_image
+from onebaton.machines.image.catalogue import Catalogue
+from onebaton.machines.image.recipe import Recipe
+from onebaton.machines.image.trial import TrialFailedError, judge, read_facts, required_schema
 
 RECIPE = Recipe(
     version="6.10.0",

@@ -6,9 +6,9 @@ from dataclasses import replace
 import pytest
 from tests.fakes.store import MemoryStore
 
-from onebaton.errors import Status, UnreadableError, UsageError
-from onebaton.image.catalogue import Catalogue
-from onebaton.model.image import UNKNOWN_SCHEMA, Image, Schema
+from onebaton.core.errors import Status, UnreadableError, UsageError
+from onebaton.core.model.image import UNKNOWN_SCHEMA, Image, Schema
+from onebaton.machines.image.catalogue import Catalogue
 
 IMAGE = Image(
     name="localhost/onebaton/opennebula:6.10.0-20260101000000-abc",

@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 from tests.fakes.reporter import ListReporter
 
-from onebaton.errors import DeadlineError, StepFailedError
-from onebaton.image.packer import LOG, BuildLog, Packer, Template, text_of
+from onebaton.core.errors import DeadlineError, StepFailedError
+from onebaton.machines.image.packer import LOG, BuildLog, Packer, Template, text_of
 
 FAILED = r"""
 1795358919,,ui,say,==> docker.node: Provisioning with shell script: ./provision/30-node.sh

@@ -6,11 +6,11 @@ import shutil
 import pytest
 from tests.unit.config.test_load import GOOD
 
-from onebaton.config.load import load
-from onebaton.errors import ConfigError
-from onebaton.image import provisioners
-from onebaton.image.inputs import list_inputs
-from onebaton.image.recipe import ingredients, node_template, script_order
+from onebaton.core.config.load import load
+from onebaton.core.errors import ConfigError
+from onebaton.machines.image import provisioners
+from onebaton.machines.image.inputs import list_inputs
+from onebaton.machines.image.recipe import ingredients, node_template, script_order
 
 ANSIBLE = {"type": "ansible", "files": ["../play"], "settings": {"playbook_file": "play/site.yml"}}
 

@@ -6,11 +6,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from onebaton.config.repository import RepositoryConfig
-from onebaton.errors import ConfigError
-from onebaton.image.recipe import Recipe
-from onebaton.image.repository import public_url, render_auth_conf, with_login
-from onebaton.model.secret import Secret
+from onebaton.core.config.repository import RepositoryConfig
+from onebaton.core.errors import ConfigError
+from onebaton.core.model.secret import Secret
+from onebaton.machines.image.recipe import Recipe
+from onebaton.machines.image.repository import public_url, render_auth_conf, with_login
 
 RECIPE = Recipe(
     version="6.10.0",

@@ -6,15 +6,15 @@ from tests.fakes.reporter import ListReporter
 from tests.unit.adoption.test_draft import found, written
 from tests.unit.adoption.test_image import machine
 
-from onebaton.adoption.draft import describe
-from onebaton.adoption.image import find_target
-from onebaton.config.release_urls import list_release_urls
-from onebaton.config.repository import RepositoryConfig
-from onebaton.errors import ConfigError, UsageError
-from onebaton.image.releases import locate_release
-from onebaton.options import Options
+from onebaton.core.config.release_urls import list_release_urls
+from onebaton.core.config.repository import RepositoryConfig
+from onebaton.core.errors import ConfigError, UsageError
+from onebaton.core.options import Options
+from onebaton.machines.image.releases import locate_release
+from onebaton.upgrade.adoption.draft import describe
+from onebaton.upgrade.adoption.image import find_target
 from onebaton.usecases.configuration import Choices, init
-from onebaton.workflows.target.series import resolve_series
+from onebaton.usecases.shared.target.series import resolve_series
 
 RELEASES = {"6.10": "6.10.0", "7.2.0": "7.2.0", "7.4.0": "7.4.0", "7.4": "7.4.1"}
 
@@ -26,7 +26,7 @@ def mirror(monkeypatch):
         for directory, release in RELEASES.items():
             served.announce(f"{directory}/Debian/12", release)
         served.announce("7.4/Debian/13", "7.4.1")
-        monkeypatch.setattr("onebaton.config.starter.VENDOR", served.url)
+        monkeypatch.setattr("onebaton.core.config.starter.VENDOR", served.url)
         yield served
 
 

@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from onebaton.config.repository import RepositoryConfig
-from onebaton.errors import ConfigError, UnavailableError
-from onebaton.image.repository import local_directory, public_url, read_index, select
+from onebaton.core.config.repository import RepositoryConfig
+from onebaton.core.errors import ConfigError, UnavailableError
+from onebaton.machines.image.repository import local_directory, public_url, read_index, select
 
 VERSIONS = ("6.9.5-1", "6.10.0-1", "6.10.0-2", "6.10.0-10", "6.10.5-1", "1:7.0.2-1~rc1")
 
@@ -132,7 +132,7 @@ def test_a_server_that_sends_without_end_fills_no_memory(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ):
     (tmp_path / "Packages.xz").write_bytes(bytes(100_001))
-    monkeypatch.setattr("onebaton.image.repository.INDEX_LIMIT_BYTES", 100_000)
+    monkeypatch.setattr("onebaton.machines.image.repository.INDEX_LIMIT_BYTES", 100_000)
     handler = functools.partial(SimpleHTTPRequestHandler, directory=str(tmp_path))
     with ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()

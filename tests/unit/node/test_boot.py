@@ -7,11 +7,11 @@ from tests.fakes.clock import VirtualClock
 from tests.fakes.remote_shell import LocalShell
 from tests.fakes.reporter import ListReporter
 
-from onebaton.errors import DeadlineError, UnavailableError
-from onebaton.frontends import SshFrontEnds
-from onebaton.model.node import SshTarget
-from onebaton.platform.podman.adapter import PodmanPlatform
-from onebaton.process import Completed
+from onebaton.core.errors import DeadlineError, UnavailableError
+from onebaton.core.model.node import SshTarget
+from onebaton.core.process import Completed
+from onebaton.machines.frontends import SshFrontEnds
+from onebaton.machines.platform.podman.adapter import PodmanPlatform
 
 HOST = SshTarget("z-a1", "192.0.2.11", "")
 NO_SESSION = "Cannot make/remove an entry for the specified session"

@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 
-from onebaton.shell import text_of
+from onebaton.core.shell import text_of
 
 ZONE = "10.0.0.11 10.0.0.12"
 CLIENT, GRPC_CLIENT = "10.0.0.100:2633 10.0.0.1:40000", "[::ffff:10.0.0.100]:2634 10.0.0.1:40000"
@@ -39,5 +39,5 @@ def established(ends: str, counters: str = "") -> str:
 )
 def test_calls_in_progress(listed, servers, expected):
     variables = ["-v", "port=2633", "-v", "grpc_port=2634", "-v", f"servers={servers}"]
-    command = ["awk", *variables, text_of("node/service/connections.awk")]
+    command = ["awk", *variables, text_of("machines/node/service/connections.awk")]
     assert subprocess.check_output(command, input=listed, text=True, timeout=30).split() == expected

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from onebaton import process, shell
-from onebaton.node.access.script_errors import read_error
+from onebaton.core import process, shell
+from onebaton.machines.node.access.script_errors import read_error
 
 #: In place of ``unit.sh`` and of the programs.
 MACHINE = """
@@ -30,8 +30,8 @@ exec 5<> onebaton-drivers-a/commands 6<> onebaton-drivers-a/answers
 
 
 def run(directory: Path, script: str, spooler: str = "") -> process.Completed:
-    machine = shell.text_of("node/access/errors.sh") + MACHINE
-    script = script.replace(shell.text_of("node/service/unit.sh"), machine)
+    machine = shell.text_of("machines/node/access/errors.sh") + MACHINE
+    script = script.replace(shell.text_of("machines/node/service/unit.sh"), machine)
     assert "kill -KILL" not in script
     script = script.replace("/run/", "./").replace("$((5 * ", "$((2 * ")
     words = ["bash", "-euo", "pipefail", "-c", (spooler and spooler + SPOOLER) + script]
@@ -41,7 +41,7 @@ def run(directory: Path, script: str, spooler: str = "") -> process.Completed:
 def cut_off(*, changes_leader: str = "yes") -> str:
     known = {"vips": "127.0.0.2", "port": 1, "grpc_port": 2, "servers": "", "ending": "end"}
     known |= {"looks": 0, "drain_polls": 0, "pause_s": 0, "changes_leader": changes_leader}
-    return shell.script("node/service/cut_off.sh", known, services_drain_s=0)
+    return shell.script("machines/node/service/cut_off.sh", known, services_drain_s=0)
 
 
 @pytest.fixture
@@ -67,11 +67,13 @@ def test_a_dead_runs_spooler_does_not_keep_a_server_from_being_fenced(kept):
 
 @pytest.mark.parametrize("command", ["check", "hold"])
 def test_a_command_needs_a_spooler(kept, command):
-    script = shell.script("operations/handover/tell.sh", command=command)
+    script = shell.script("upgrade/operations/handover/tell.sh", command=command)
     assert read_error(run(kept, script)).id == "spooler-gone"
     assert run(kept, script, "answered=1 then=ends").status == 0
 
 
 def test_no_spooler_is_expected_after_a_cancellation(kept):
-    assert run(kept, shell.script("operations/handover/tell.sh", command="cancel")).status == 0
+    assert (
+        run(kept, shell.script("upgrade/operations/handover/tell.sh", command="cancel")).status == 0
+    )
     assert run(kept, cut_off()).status == 0

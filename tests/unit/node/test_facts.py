@@ -4,11 +4,11 @@ import base64
 
 import pytest
 
-from onebaton.errors import StepFailedError
-from onebaton.model.facts import LogPosition, PremigratedCopy, PremigrationStage, WaitingState
-from onebaton.model.image import Schema
-from onebaton.node.access.answers import parse_or_raise
-from onebaton.node.inspection.facts import facts_script, parse_facts
+from onebaton.core.errors import StepFailedError
+from onebaton.core.model.facts import LogPosition, PremigratedCopy, PremigrationStage, WaitingState
+from onebaton.core.model.image import Schema
+from onebaton.machines.node.access.answers import parse_or_raise
+from onebaton.machines.node.inspection.facts import facts_script, parse_facts
 
 CONFIG = """FEDERATION = [
     MODE = "STANDALONE", ZONE_ID = 0, SERVER_ID = 4, MASTER_ONED = ""

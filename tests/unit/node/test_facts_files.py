@@ -6,10 +6,10 @@ from pathlib import Path
 import pytest
 from tests.fakes.cluster_config import cluster_config
 
-from onebaton.errors import StepFailedError
-from onebaton.node import oned_conf
-from onebaton.node.inspection import facts
-from onebaton.node.inspection.facts import NodeConfiguration
+from onebaton.core.errors import StepFailedError
+from onebaton.machines.node import oned_conf
+from onebaton.machines.node.inspection import facts
+from onebaton.machines.node.inspection.facts import NodeConfiguration
 
 PACKAGED = """\
 LOG = [

@@ -5,7 +5,7 @@ from itertools import pairwise
 from hypothesis import given
 from hypothesis import strategies as st
 
-from onebaton.node.access.framing import Frame
+from onebaton.machines.node.access.framing import Frame
 
 #: Parts of marks, and other bytes.
 TEXT = st.lists(st.sampled_from([b"\x01", b"\x01end-", b"\x01begin-", b"a", b"\n"])).map(b"".join)

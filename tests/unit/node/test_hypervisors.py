@@ -1,8 +1,8 @@
 """Which hypervisors have other drivers than the leader, and which machines run elsewhere."""
 
-from onebaton.model.zone import Hypervisor
-from onebaton.node.drivers.hypervisors import find_outdated
-from onebaton.node.drivers.stale_database import compare_placements
+from onebaton.core.model.zone import Hypervisor
+from onebaton.machines.node.drivers.hypervisors import find_outdated
+from onebaton.machines.node.drivers.stale_database import compare_placements
 
 
 def test_older_newer_and_unknown_drivers_are_outdated():

@@ -2,8 +2,8 @@
 
 import pytest
 
-from onebaton.node.database.mariadb import literal, redact, sql
-from onebaton.process import Completed, ProgramError
+from onebaton.core.process import Completed, ProgramError
+from onebaton.machines.node.database.mariadb import literal, redact, sql
 
 FAILED = """\
 some warning
@@ -54,12 +54,12 @@ def test_a_value_is_written_by_its_type(value, text):
 
 def test_a_parameter_cannot_end_its_quotes_or_stand_for_another():
     assert r"table_schema = '\' :database' AND" in sql(
-        "node/database/tables.sql", database="' :database"
+        "machines/node/database/tables.sql", database="' :database"
     )
-    statements = sql("node/migration/create_change_log.sql", change_log="a`; b")
+    statements = sql("machines/node/migration/create_change_log.sql", change_log="a`; b")
     assert statements.startswith("DROP DATABASE IF EXISTS `a``; b`;")
 
 
 def test_a_forgotten_parameter_is_refused_here_and_not_by_the_server():
     with pytest.raises(TypeError, match="takes"):
-        sql("node/database/tables.sql")
+        sql("machines/node/database/tables.sql")

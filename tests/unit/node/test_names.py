@@ -7,8 +7,8 @@ import pytest
 from tests.fakes.store import MemoryStore
 from tests.unit.node.test_ssh import LOCAL
 
-from onebaton.config.schema import SshConfig
-from onebaton.node.access.names import ServerNames, names_note
+from onebaton.core.config.schema import SshConfig
+from onebaton.machines.node.access.names import ServerNames, names_note
 
 HOSTS = """case $3 in
   fe2) echo '192.0.2.12 STREAM fe2' ;;
@@ -37,7 +37,7 @@ def names(tmp_path, monkeypatch):
         (tmp_path / program).write_text(text)
         (tmp_path / program).chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
-    monkeypatch.setattr("onebaton.node.access.ssh._PRELUDE", "export LC_ALL=C")
+    monkeypatch.setattr("onebaton.machines.node.access.ssh._PRELUDE", "export LC_ALL=C")
     monkeypatch.setattr(socket, "getaddrinfo", resolve_locally)
     note, settings = names_note(MemoryStore()), SshConfig(key=tmp_path / "key", user="root")
     return lambda: ServerNames(settings, "192.0.2.100", {"fe3": "192.0.2.13"}, note)

@@ -5,9 +5,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 from tests.fakes.cluster_config import cluster_config
 
-from onebaton.node import oned_conf
-from onebaton.node.oned_conf import find, merge, quote, set_attribute
-from onebaton.util.oned_syntax import ConfigSyntaxError, parse
+from onebaton.core.util.oned_syntax import ConfigSyntaxError, parse
+from onebaton.machines.node import oned_conf
+from onebaton.machines.node.oned_conf import find, merge, quote, set_attribute
 
 PACKAGED = """\
 #***********************

@@ -5,10 +5,10 @@ from pathlib import Path
 import pytest
 from tests.fakes.cluster_config import cluster_config
 
-from onebaton.model.secret import Secret
-from onebaton.node.oned_conf import AWS_COMMAND, render_managed
-from onebaton.templates import part
-from onebaton.util import oned_syntax
+from onebaton.core.model.secret import Secret
+from onebaton.core.templates import part
+from onebaton.core.util import oned_syntax
+from onebaton.machines.node.oned_conf import AWS_COMMAND, render_managed
 
 AWS = {
     "kind": "aws",

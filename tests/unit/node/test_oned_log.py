@@ -2,7 +2,7 @@
 
 import pytest
 
-from onebaton.node.service.oned_log import hide_secrets, parse
+from onebaton.machines.node.service.oned_log import hide_secrets, parse
 
 BERLIN = ["+0100", "Sun Nov 22 17:00:05 2026 [Z0][RCM][I]: one", "  more of it"]
 LONDON = ["+0000", "Sun Nov  1 16:00:00 2026 [Z0][ReM][D]: two"]

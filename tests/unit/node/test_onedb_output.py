@@ -3,14 +3,14 @@
 import pytest
 from tests.cases import read_case
 
-from onebaton.model.cutover import OnedbRun
-from onebaton.node.migration.onedb_output import (
+from onebaton.core.model.cutover import OnedbRun
+from onebaton.machines.node.migration.onedb_output import (
     count_errors,
     list_findings,
     list_migrators,
     list_warnings,
 )
-from onebaton.node.migration.repair import Row, by_subject, subject_of
+from onebaton.machines.node.migration.repair import Row, by_subject, subject_of
 
 
 def run_of(name: str, status: int) -> OnedbRun:

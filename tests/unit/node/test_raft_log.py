@@ -7,9 +7,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from onebaton.errors import StepFailedError
-from onebaton.node.raft import raft_log
-from onebaton.node.raft.raft_log import NO_INDEX, Record, decode, encode, replay_script
+from onebaton.core.errors import StepFailedError
+from onebaton.machines.node.raft import raft_log
+from onebaton.machines.node.raft.raft_log import NO_INDEX, Record, decode, encode, replay_script
 
 
 def _record(sqlcmd: str, index: int = 7) -> Record:

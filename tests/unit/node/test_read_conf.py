@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from onebaton import shell
-from onebaton.node import oned_conf
+from onebaton.core import shell
+from onebaton.machines.node import oned_conf
 
 ARGUMENTS = "leader eth0 10.0.0.100/24"
 
@@ -19,7 +19,7 @@ def bash(script: str) -> str:
 def section(directory: Path, text: str, names: str) -> dict[str, str]:
     (directory / "conf").write_text(text)
     printed = bash(
-        f"{shell.script('node/inspection/read_conf.sh')}section {directory}/conf '{names}'"
+        f"{shell.script('machines/node/inspection/read_conf.sh')}section {directory}/conf '{names}'"
     )
     return oned_conf.settings(printed, file="oned.conf")
 
@@ -51,7 +51,7 @@ def test_a_password_stays_on_the_machine(tmp_path):
 
 
 def test_only_the_secrets_that_opennebula_reads_are_compared(tmp_path):
-    script = shell.script("node/inspection/secret_digest.sh").replace(
+    script = shell.script("machines/node/inspection/secret_digest.sh").replace(
         "/var/lib/one/.one", str(tmp_path)
     )
 

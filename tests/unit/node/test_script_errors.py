@@ -3,18 +3,18 @@
 import re
 from pathlib import Path
 
-from onebaton import process, shell
-from onebaton.errors import RefusedError, StepFailedError
-from onebaton.model.node import SshTarget
-from onebaton.node.access.script_errors import explain_failure, read_error
-from onebaton.process import Completed, ProgramError
+from onebaton.core import process, shell
+from onebaton.core.errors import RefusedError, StepFailedError
+from onebaton.core.model.node import SshTarget
+from onebaton.core.process import Completed, ProgramError
+from onebaton.machines.node.access.script_errors import explain_failure, read_error
 
 HOST = SshTarget("z-b1", "10.0.0.21")
-SCRIPTS = [path.read_text() for path in Path(shell.__file__).parent.rglob("*.sh")]
+SCRIPTS = [path.read_text() for path in Path(shell.__file__).parents[1].rglob("*.sh")]
 
 
 def run(text: str) -> Completed:
-    argv = ["bash", "-euo", "pipefail", "-c", shell.script("node/access/errors.sh") + text]
+    argv = ["bash", "-euo", "pipefail", "-c", shell.script("machines/node/access/errors.sh") + text]
     return process.run(argv, timeout_s=10, check=False)
 
 

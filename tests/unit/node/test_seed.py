@@ -8,14 +8,14 @@ from urllib.parse import parse_qs, urlsplit
 import pytest
 from tests.fakes.reporter import ListReporter
 
-from onebaton import process, shell
-from onebaton.config.schema import S3Config
-from onebaton.model.secret import Secret
-from onebaton.node.seeding import seed
-from onebaton.node.seeding.seed import SeedFacts
-from onebaton.node.seeding.seed_s3 import PartLoader, S3Staging, SeedInParts, SignedRequest
-from onebaton.process import ProgramError
-from onebaton.state.aws_session import S3Service
+from onebaton.core import process, shell
+from onebaton.core.config.schema import S3Config
+from onebaton.core.model.secret import Secret
+from onebaton.core.process import ProgramError
+from onebaton.core.state.aws_session import S3Service
+from onebaton.machines.node.seeding import seed
+from onebaton.machines.node.seeding.seed import SeedFacts
+from onebaton.machines.node.seeding.seed_s3 import PartLoader, S3Staging, SeedInParts, SignedRequest
 
 LOOKED = SeedFacts("utf8mb4", "utf8mb4_general_ci", 0, {"n1": (), "n2": ()})
 
@@ -133,7 +133,7 @@ def test_all_machines_unpack_what_the_source_packed(lacking, packer):
     ],
 )
 def test_a_scripts_failure_is_explained(ending, said, expected):
-    script = f"{shell.script('node/seeding/parts.sh')}cat >&2; {ending}"
+    script = f"{shell.script('machines/node/seeding/parts.sh')}cat >&2; {ending}"
     done = process.run(["bash", "-c", script], stdin=said, timeout_s=10, check=False)
     found = seed.reason(ProgramError(done))
     assert expected in found

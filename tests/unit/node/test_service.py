@@ -5,11 +5,11 @@ from tests.fakes.clock import VirtualClock
 from tests.fakes.cluster_config import cluster_config
 from tests.fakes.reporter import ListReporter
 
-from onebaton.errors import DeadlineError
-from onebaton.model.node import SshTarget
-from onebaton.node.service.service import OnedService
-from onebaton.node.service.start_failure import DriverTimeoutError, explain_exit
-from onebaton.process import Completed
+from onebaton.core.errors import DeadlineError
+from onebaton.core.model.node import SshTarget
+from onebaton.core.process import Completed
+from onebaton.machines.node.service.service import OnedService
+from onebaton.machines.node.service.start_failure import DriverTimeoutError, explain_exit
 
 LOG = """\
 Sun Nov 22 14:56:34 2026 [Z0][ONE][I]: Starting OpenNebula 6.10.0
@@ -46,7 +46,7 @@ class SlowSystemd:
     has_started = False
 
     def run(self, _host: SshTarget, script: str, *, timeout_s: float = 30, what: str, **_: object):
-        if script.startswith("# node/service/start.sh"):
+        if script.startswith("# machines/node/service/start.sh"):
             if timeout_s < 45:
                 raise DeadlineError(f"{what} did not end within {timeout_s:g} s")
             self.has_started = True
@@ -72,9 +72,11 @@ class StartingNode:
 
     def run(self, _host: SshTarget, script: str, **_: object):
         output = (
-            self.log if script.startswith("# node/service/start_log.sh") else "ActiveState=failed\n"
+            self.log
+            if script.startswith("# machines/node/service/start_log.sh")
+            else "ActiveState=failed\n"
         )
-        if script.startswith("# node/service/look_waiting.sh"):
+        if script.startswith("# machines/node/service/look_waiting.sh"):
             output = self.outputs.pop(0) if self.outputs[1:] else self.outputs[0]
         if isinstance(output, Exception):
             raise output

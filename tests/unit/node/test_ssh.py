@@ -8,12 +8,12 @@ import time
 
 import pytest
 
-from onebaton import shell
-from onebaton.config.schema import SshConfig
-from onebaton.errors import DeadlineError, UnavailableError
-from onebaton.model.node import SshTarget
-from onebaton.node.access import ssh
-from onebaton.process import ProgramError
+from onebaton.core import shell
+from onebaton.core.config.schema import SshConfig
+from onebaton.core.errors import DeadlineError, UnavailableError
+from onebaton.core.model.node import SshTarget
+from onebaton.core.process import ProgramError
+from onebaton.machines.node.access import ssh
 
 #: In place of the client: the connection stands, and what is run on the machine does not end.
 SLOW = """\
@@ -109,22 +109,26 @@ def test_a_failure_shows_the_failing_line_unexpanded(local, script, line):
 
 
 def test_a_failure_names_its_file_and_shows_the_error_output(local):
-    script = (
-        f"mariadb() {{ echo broken >&2; return 7; }}\n{shell.script('node/database/sql.sh')}sql"
-    )
+    functions = shell.script("machines/node/database/sql.sh")
+    script = f"mariadb() {{ echo broken >&2; return 7; }}\n{functions}sql"
     with pytest.raises(ProgramError) as caught:
         local.run(HOST, script, timeout_s=10, what="testing")
     output, location = caught.value.details
     assert (output, caught.value.completed.status) == ("broken", 7)
-    assert location.startswith('failing line in node/database/sql.sh: HOME=/root "$client" --batch')
+    assert location.startswith(
+        'failing line in machines/node/database/sql.sh: HOME=/root "$client" --batch'
+    )
 
 
 def test_an_explicit_exit_only_names_the_script(local):
     with pytest.raises(ProgramError) as caught:
         local.run(
-            HOST, f"{shell.script('node/database/sql.sh')}exit 3", timeout_s=10, what="testing"
+            HOST,
+            f"{shell.script('machines/node/database/sql.sh')}exit 3",
+            timeout_s=10,
+            what="testing",
         )
-    assert caught.value.details == ("script: node/database/sql.sh",)
+    assert caught.value.details == ("script: machines/node/database/sql.sh",)
 
 
 @pytest.mark.parametrize(

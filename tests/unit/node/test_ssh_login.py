@@ -10,12 +10,12 @@ from pathlib import Path
 import pytest
 from tests.cases import read_case
 
-from onebaton.config.schema import SshConfig
-from onebaton.errors import OnebatonError, UnavailableError
-from onebaton.model.node import SshTarget
-from onebaton.node.access.archives import read_archive
-from onebaton.node.access.ssh import Ssh
-from onebaton.process import ProgramError
+from onebaton.core.config.schema import SshConfig
+from onebaton.core.errors import OnebatonError, UnavailableError
+from onebaton.core.model.node import SshTarget
+from onebaton.core.process import ProgramError
+from onebaton.machines.node.access.archives import read_archive
+from onebaton.machines.node.access.ssh import Ssh
 
 HOST = SshTarget("n1", "127.0.0.1")
 #: Replaces the client: a login shell on this machine reads a startup file, and runs the command.

@@ -2,7 +2,7 @@
 
 import pytest
 
-from onebaton import process, shell
+from onebaton.core import process, shell
 
 #: No process is signalled. The unit has ended after $needed reloads.
 LATE_SYSTEMD = """
@@ -21,7 +21,7 @@ systemctl() {
 @pytest.mark.parametrize("function", ["kill_processes", "clean_up_later"])
 @pytest.mark.parametrize("needed", [0, 1, 3])
 def test_systemd_is_reloaded_until_it_sees_the_end(function: str, needed: int):
-    functions = shell.script("node/service/unit.sh")
+    functions = shell.script("machines/node/service/unit.sh")
     script = f"{functions}needed={needed}{LATE_SYSTEMD}{function}; echo $reloads"
     done = process.run(["bash", "-euo", "pipefail", "-c", script], timeout_s=60)
     assert int(done.stdout) == needed
@@ -36,7 +36,7 @@ BEGUN = "[Z0][ONE][I]: Starting OpenNebula 7.4.0\n"
 )
 def test_the_failure_of_a_driver_counts_in_the_current_start_only(tmp_path, log: str, found: str):
     (tmp_path / "oned.log").write_text(log)
-    functions = shell.script("node/service/unit.sh").replace("/var/log/one", str(tmp_path))
+    functions = shell.script("machines/node/service/unit.sh").replace("/var/log/one", str(tmp_path))
     script = f"{functions}start_mark={tmp_path}/none; driver_failure"
     assert process.run(["bash", "-euo", "pipefail", "-c", script], timeout_s=60).stdout == found
 
@@ -57,8 +57,10 @@ for name in drop_vips stop_leader_services drop_lock require_gone; do eval "$nam
 @pytest.mark.parametrize(("line", "polls"), [("All modules finalized", 300), ("Stopping", 10)])
 def test_oned_is_killed_early_only_after_the_last_line_of_this_stop(tmp_path, line: str, polls):
     (tmp_path / "oned.log").write_text("All modules finalized\n")
-    whole = shell.script("node/service/stop.sh", vips="127.0.0.2", sigterm_s=60)
-    stop = whole.partition(shell.text_of("node/service/unit.sh"))[2].replace("/var/log/one/", "")
+    whole = shell.script("machines/node/service/stop.sh", vips="127.0.0.2", sigterm_s=60)
+    stop = whole.partition(shell.text_of("machines/node/service/unit.sh"))[2].replace(
+        "/var/log/one/", ""
+    )
     values = f"waiting=none unit=none sigterm_s=60 polls={polls} logged_line='{line}'"
     script = values + SLOW_STOP + stop
     process.run(["bash", "-euo", "pipefail", "-c", script], cwd=tmp_path, timeout_s=60)

@@ -6,10 +6,10 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from onebaton.operations.handover import limits, protocol
-from onebaton.operations.handover.adapter import parse_spool, parse_stamps
-from onebaton.operations.handover.model import Examination, Stamp
-from onebaton.operations.objects import parse_vm
+from onebaton.upgrade.operations.handover import limits, protocol
+from onebaton.upgrade.operations.handover.adapter import parse_spool, parse_stamps
+from onebaton.upgrade.operations.handover.model import Examination, Stamp
+from onebaton.upgrade.operations.objects import parse_vm
 
 CD = "<TEMPLATE><DISK><TYPE>CDROM</TYPE></DISK></TEMPLATE>"
 RBD = "<TEMPLATE><DISK><TYPE>RBD</TYPE></DISK></TEMPLATE>"

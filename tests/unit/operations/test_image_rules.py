@@ -5,9 +5,9 @@ from dataclasses import replace
 
 import pytest
 
-from onebaton.operations import rules
-from onebaton.operations.actions import Call, Program
-from onebaton.operations.model import CloneSource, ImageOperation, Inspection, Volume
+from onebaton.upgrade.operations import rules
+from onebaton.upgrade.operations.actions import Call, Program
+from onebaton.upgrade.operations.model import CloneSource, ImageOperation, Inspection, Volume
 
 BODY = (
     "<STATE>{}</STATE><PREV_STATE>2</PREV_STATE><RUNNING_VMS>{}</RUNNING_VMS>"

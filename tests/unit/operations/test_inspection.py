@@ -5,9 +5,9 @@ import subprocess
 
 import pytest
 
-from onebaton import shell
-from onebaton.operations.inspection import has_script, parse_inspection
-from onebaton.operations.model import Disk, ImageOperation, VmOperation, Volume
+from onebaton.core import shell
+from onebaton.upgrade.operations.inspection import has_script, parse_inspection
+from onebaton.upgrade.operations.model import Disk, ImageOperation, VmOperation, Volume
 
 UUID, OTHER = "04b60c74-009b-4390-b565-64e817f12a70", "14b60c74-009b-4390-b565-64e817f12a71"
 DISK = Disk(id=0, volume=Volume("one/one-3-7-0"))
@@ -69,7 +69,7 @@ def test_the_script_shows_links_sources_and_system_snapshots(tmp_path):
     (tmp_path / "disk.0").symlink_to("disk.0.snap/1")
     (tmp_path / "disk.1").symlink_to("disk.1.snap/2")
     script = shell.script(
-        "operations/inspect.sh", domain="one-7", directory=str(tmp_path), volumes=""
+        "upgrade/operations/inspect.sh", domain="one-7", directory=str(tmp_path), volumes=""
     )
     path = {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
     output = subprocess.check_output(["bash", "-c", script], cwd=tmp_path, env=path, text=True)

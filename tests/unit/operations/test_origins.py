@@ -2,8 +2,8 @@
 
 import pytest
 
-from onebaton.operations.model import Operation, Origin
-from onebaton.operations.origins import RECENT_S, History
+from onebaton.upgrade.operations.model import Operation, Origin
+from onebaton.upgrade.operations.origins import RECENT_S, History
 
 NOW = 1_000_000
 PROLOG, BOOT, RUNNING = (3, 1), (3, 2), (3, 3)

@@ -6,10 +6,10 @@ from xml.etree import ElementTree as ET
 import pytest
 from tests.real.in_use.interruptions import KINDS, SCALE_DOWN
 
-from onebaton.operations.model import BOOTED, ImageOperation, ServiceOperation, StrayVm
-from onebaton.operations.objects import parse_vm
-from onebaton.operations.proven import PROVEN, classify, is_proven
-from onebaton.operations.vm_rules import RULES
+from onebaton.upgrade.operations.model import BOOTED, ImageOperation, ServiceOperation, StrayVm
+from onebaton.upgrade.operations.objects import parse_vm
+from onebaton.upgrade.operations.proven import PROVEN, classify, is_proven
+from onebaton.upgrade.operations.vm_rules import RULES
 
 RECORD = """<HISTORY><SEQ>{}</SEQ><HOSTNAME>kvm1</HOSTNAME><DS_ID>101</DS_ID>
     <TM_MAD>ceph</TM_MAD><VM_MAD>qemu</VM_MAD></HISTORY>"""

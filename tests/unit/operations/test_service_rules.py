@@ -5,10 +5,10 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from onebaton.operations import rules
-from onebaton.operations.actions import Wait
-from onebaton.operations.model import ServiceOperation, StrayVm
-from onebaton.operations.service_rules import START_S, decide, find_shrinking
+from onebaton.upgrade.operations import rules
+from onebaton.upgrade.operations.actions import Wait
+from onebaton.upgrade.operations.model import ServiceOperation, StrayVm
+from onebaton.upgrade.operations.service_rules import START_S, decide, find_shrinking
 
 ROLE = {"name": "web", "cardinality": 1, "last_vmname": 1, "nodes": [{"deploy_id": 1}]}
 STRAYS = (StrayVm(5, "web", {"NAME": "a]]><b&"}), StrayVm(6, "web"))

@@ -5,9 +5,9 @@ from dataclasses import replace
 
 import pytest
 
-from onebaton.operations import rules
-from onebaton.operations.actions import Call, Verdict, Wait
-from onebaton.operations.model import Disk, Inspection, Place, VmOperation, Volume
+from onebaton.upgrade.operations import rules
+from onebaton.upgrade.operations.actions import Call, Verdict, Wait
+from onebaton.upgrade.operations.model import Disk, Inspection, Place, VmOperation, Volume
 
 HERE, THERE = Place("kvm1", "/ds/101/7", 101, "ceph"), Place("kvm2", "/ds/101/7", 101, "ceph")
 RBD = Disk(id=0, target="sda", driver="ceph", datastore=100, volume=Volume("one/one-0-7-0"))

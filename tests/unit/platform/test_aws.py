@@ -4,17 +4,17 @@ from datetime import UTC, datetime
 
 import pytest
 
-from onebaton.errors import RefusedError
-from onebaton.model.node import NodeSpec, NodeState, RecordedChange
-from onebaton.platform.aws.adapter import INTERFACE, MACHINE, take_inventory
-from onebaton.platform.nodes import (
+from onebaton.core.errors import RefusedError
+from onebaton.core.model.node import NodeSpec, NodeState, RecordedChange
+from onebaton.machines.platform.aws.adapter import INTERFACE, MACHINE, take_inventory
+from onebaton.machines.platform.nodes import (
     Inventory,
     address_of,
     difference,
     require_as_announced,
     require_import_only,
 )
-from onebaton.platform.terraform import Resource
+from onebaton.machines.platform.terraform import Resource
 
 PARTS = (MACHINE, INTERFACE)
 SUBNETS = {f"10.0.0.1{n}": "subnet-1" for n in range(1, 5)}

@@ -2,8 +2,8 @@
 
 import pytest
 
-from onebaton.platform.ownership import foreign_in_plan, foreign_in_state
-from onebaton.templates import part
+from onebaton.core.templates import part
+from onebaton.machines.platform.ownership import foreign_in_plan, foreign_in_state
 
 MODULE = {
     "resources": [{"address": "x_vm.machine"}, {"address": "x_image.upload"}],

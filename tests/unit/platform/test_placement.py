@@ -5,12 +5,12 @@ from dataclasses import replace
 
 import pytest
 
-from onebaton import shell
-from onebaton.config.kvm import KvmConfig
-from onebaton.model.node import NodeSpec
-from onebaton.platform.kvm.libvirt import Bridge, HostFacts, Network, Pool
-from onebaton.platform.kvm.preflight import Preflight
-from onebaton.platform.placement import choose_hosts
+from onebaton.core import shell
+from onebaton.core.config.kvm import KvmConfig
+from onebaton.core.model.node import NodeSpec
+from onebaton.machines.platform.kvm.libvirt import Bridge, HostFacts, Network, Pool
+from onebaton.machines.platform.kvm.preflight import Preflight
+from onebaton.machines.platform.placement import choose_hosts
 
 PLACES = {f"{slot}{number}": number - 1 for slot in "ab" for number in range(1, 6)}
 POOL = Pool("default", "dir", True, "/images", 1 << 40, (0, 0, 0o711))
@@ -89,6 +89,6 @@ def test_a_disk_boots_the_kernel_that_the_operator_installed(tmp_path, added, ch
     (tmp_path / "boot").mkdir()
     for version in ("6.1.0-9-cloud-amd64", *added):
         (tmp_path / "boot" / f"vmlinuz-{version}").touch()
-    script = f'{shell.text_of("platform/vm/choose_kernel.sh")}\nchoose_kernel "$0"'
+    script = f'{shell.text_of("machines/platform/vm/choose_kernel.sh")}\nchoose_kernel "$0"'
     argv = ["bash", "-euo", "pipefail", "-c", script, str(tmp_path)]
     assert subprocess.check_output(argv, text=True) == f"{tmp_path}/boot/vmlinuz-{chosen}\n"

@@ -6,14 +6,14 @@ from ipaddress import IPv4Network
 
 import pytest
 
-from onebaton.errors import ConfigError, RefusedError
-from onebaton.model.node import NodeSpec, NodeState
-from onebaton.platform.nodes import Difference, Inventory, difference
-from onebaton.platform.podman import adapter as podman
-from onebaton.platform.podman import inventory as podman_inventory
-from onebaton.platform.podman.adapter import DesiredNetwork
-from onebaton.platform.podman.inventory import Container, PodmanNetwork
-from onebaton.platform.terraform import Resource
+from onebaton.core.errors import ConfigError, RefusedError
+from onebaton.core.model.node import NodeSpec, NodeState
+from onebaton.machines.platform.nodes import Difference, Inventory, difference
+from onebaton.machines.platform.podman import adapter as podman
+from onebaton.machines.platform.podman import inventory as podman_inventory
+from onebaton.machines.platform.podman.adapter import DesiredNetwork
+from onebaton.machines.platform.podman.inventory import Container, PodmanNetwork
+from onebaton.machines.platform.terraform import Resource
 
 SUBNET = IPv4Network("10.0.0.0/24")
 OURS = {"onebaton.cluster": "lab"}

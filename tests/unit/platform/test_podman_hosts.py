@@ -10,13 +10,13 @@ from tests.fakes.cluster_config import cluster_config
 from tests.fakes.reporter import ListReporter
 from tests.unit.platform.test_podman import container, spec
 
-from onebaton import process
-from onebaton.errors import DeadlineError, RefusedError, StepFailedError, UnavailableError
-from onebaton.model.node import NodeState
-from onebaton.platform.placement import derive_mac
-from onebaton.platform.podman.hosts.adapter import HostedPodmanPlatform
-from onebaton.platform.terraform import Resource
-from onebaton.templates import part
+from onebaton.core import process
+from onebaton.core.errors import DeadlineError, RefusedError, StepFailedError, UnavailableError
+from onebaton.core.model.node import NodeState
+from onebaton.core.templates import part
+from onebaton.machines.platform.placement import derive_mac
+from onebaton.machines.platform.podman.hosts.adapter import HostedPodmanPlatform
+from onebaton.machines.platform.terraform import Resource
 
 NODE = spec("lab-a1")
 NOW = 1_800_000_000

@@ -8,9 +8,9 @@ from types import SimpleNamespace
 import pytest
 from tests.fakes.reporter import ListReporter
 
-from onebaton.errors import StepFailedError, UnavailableError
-from onebaton.platform.podman import images as podman_images
-from onebaton.platform.podman.images import Podman
+from onebaton.core.errors import StepFailedError, UnavailableError
+from onebaton.machines.platform.podman import images as podman_images
+from onebaton.machines.platform.podman.images import Podman
 
 PLAIN = 1048576
 

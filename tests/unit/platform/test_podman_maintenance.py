@@ -2,8 +2,8 @@
 
 import pytest
 
-from onebaton.platform.podman.hosts.maintenance import judge_maintenance, parse_maintenance
-from onebaton.templates import part
+from onebaton.core.templates import part
+from onebaton.machines.platform.podman.hosts.maintenance import judge_maintenance, parse_maintenance
 
 APT = "reboots=unattended-upgrades\nreboot_time="
 

@@ -5,10 +5,10 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from onebaton.config.podman import PodmanConfig
-from onebaton.platform.podman.hosts.preflight import Preflight
-from onebaton.platform.podman.hosts.survey import parse_facts
-from onebaton.zone.datastores import find_container_obstacles
+from onebaton.core.config.podman import PodmanConfig
+from onebaton.machines.oned.datastores import find_container_obstacles
+from onebaton.machines.platform.podman.hosts.preflight import Preflight
+from onebaton.machines.platform.podman.hosts.survey import parse_facts
 
 SURVEY = """\
 hostname=fe1

@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 from tests.fakes.reporter import ListReporter
 
-from onebaton.config.schema import S3Config
-from onebaton.errors import UnavailableError
-from onebaton.platform import terraform
-from onebaton.platform.terraform import S3Backend, Terraform, find_executable
-from onebaton.platform.terraform_directory import copy_module
+from onebaton.core.config.schema import S3Config
+from onebaton.core.errors import UnavailableError
+from onebaton.machines.platform import terraform
+from onebaton.machines.platform.terraform import S3Backend, Terraform, find_executable
+from onebaton.machines.platform.terraform_directory import copy_module
 
 
 @pytest.mark.parametrize("version", ["1.5.0", "1.11.4", "2.0.0-beta1"])

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from onebaton.errors import LockedError, StepFailedError, UnavailableError
-from onebaton.platform import terraform_output as output
+from onebaton.core.errors import LockedError, StepFailedError, UnavailableError
+from onebaton.machines.platform import terraform_output as output
 
 LOCK_DETAIL = """\
 Error message: resource temporarily unavailable

@@ -2,12 +2,12 @@
 
 import pytest
 
-from onebaton import shell
-from onebaton.node import oned_conf
-from onebaton.node.database.mariadb import derive_name
-from onebaton.node.migration.new_nodes import read_onedb
-from onebaton.rehearsal import migrations
-from onebaton.util import oned_syntax
+from onebaton.core import shell
+from onebaton.core.util import oned_syntax
+from onebaton.machines.node import oned_conf
+from onebaton.machines.node.database.mariadb import derive_name
+from onebaton.machines.node.migration.new_nodes import read_onedb
+from onebaton.upgrade.rehearsal import migrations
 
 CONF = """\
 # kept
@@ -73,7 +73,7 @@ def test_a_run_that_was_over_before_the_first_poll_has_no_peak():
 
 def test_no_script_names_a_password():
     script = shell.script(
-        "node/migration/onedb.sh",
+        "machines/node/migration/onedb.sh",
         limit_s=60,
         command="upgrade -v",
         database="x",

@@ -4,11 +4,11 @@ from dataclasses import replace
 
 import pytest
 
-from onebaton.cutover.rules import refuse_losses
-from onebaton.node.database.digests import Contents
-from onebaton.rehearsal import rehearse
-from onebaton.rollout.desired import CutoverOptions
-from onebaton.views import RehearsalView
+from onebaton.core.views import RehearsalView
+from onebaton.machines.node.database.digests import Contents
+from onebaton.upgrade.cutover.rules import refuse_losses
+from onebaton.upgrade.rehearsal import rehearse
+from onebaton.upgrade.rollout.desired import CutoverOptions
 
 
 def contents(**tables: tuple[int, int]) -> Contents:

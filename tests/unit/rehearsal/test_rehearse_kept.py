@@ -7,14 +7,14 @@ import pytest
 from tests.fakes.desired import image
 from tests.fakes.store import MemoryStore
 
-from onebaton.errors import UnreadableError
-from onebaton.model.image import Image, Schema
-from onebaton.rehearsal.rehearse import (
+from onebaton.core.errors import UnreadableError
+from onebaton.core.model.image import Image, Schema
+from onebaton.core.views import RehearsalView, TableRow
+from onebaton.upgrade.rehearsal.rehearse import (
     key_of,
     newest_rehearsal,
     save_rehearsal,
 )
-from onebaton.views import RehearsalView, TableRow
 
 NEXT = image("7.0.2", schema=Schema("7.0.0", "7.0.0"))
 

@@ -5,12 +5,12 @@ import time
 import pytest
 from tests.fakes.certificates import issue
 
-from onebaton.configuration.overlay.model import Entry
-from onebaton.errors import RefusedError
-from onebaton.model.node import SshTarget
-from onebaton.node.files import File
-from onebaton.renewal.certificates import list_serials
-from onebaton.renewal.step import choose_files, insert_secrets
+from onebaton.core.errors import RefusedError
+from onebaton.core.model.node import SshTarget
+from onebaton.machines.node.files import File
+from onebaton.machines.node_files.overlay.model import Entry
+from onebaton.maintenance.renewal.certificates import list_serials
+from onebaton.maintenance.renewal.step import choose_files, insert_secrets
 
 ONE, OTHER = SshTarget("a1", ""), SshTarget("a2", "")
 CERTIFICATE, KEY = "etc/ssl/certs/cloud.pem", "etc/ssl/private/cloud.key"

@@ -12,9 +12,9 @@ from tests.e2e.running import wait_until
 from tests.fakes.terminal import Terminal
 from tests.unit.report.test_tables_rehearsal import VIEW as REHEARSAL
 
-from onebaton.report import console
-from onebaton.report.console import PlainReporter, is_live, live_reporter, open_reporter
-from onebaton.views import ReportView
+from onebaton.core.views import ReportView
+from onebaton.output.report import console
+from onebaton.output.report.console import PlainReporter, is_live, live_reporter, open_reporter
 
 
 @pytest.fixture

@@ -10,15 +10,15 @@ from tests.fakes.planned.zone import zone
 from tests.fakes.reporter import ListReporter
 from tests.fakes.store import MemoryStore
 
-from onebaton.cutover.step import CutOver
-from onebaton.model.cutover import CutoverPhase, CutoverRecord
-from onebaton.model.world import Health, World
-from onebaton.report.cut import CutReport
-from onebaton.rollout.events import EventStream, Observed, StepBegun
-from onebaton.rollout.steps.provision import Seed
-from onebaton.rollout.steps.step import Timed
-from onebaton.state.journal import Journal
-from onebaton.views import StepRow
+from onebaton.core.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.core.model.world import Health, World
+from onebaton.core.state.journal import Journal
+from onebaton.core.views import StepRow
+from onebaton.output.report.cut import CutReport
+from onebaton.upgrade.cutover.step import CutOver
+from onebaton.upgrade.rollout.events import EventStream, Observed, StepBegun
+from onebaton.upgrade.rollout.steps.provision import Seed
+from onebaton.upgrade.rollout.steps.step import Timed
 
 
 def world(size: int, *, down: int = 0, last_cutover: CutoverRecord | None = PRIOR) -> World:

@@ -8,7 +8,10 @@ import pytest
 from tests.fakes.clock import VirtualClock
 from tests.fakes.store import MemoryStore
 
-from onebaton.report.kept import (
+from onebaton.core.state.journal import Journal
+from onebaton.core.templates import markdown, of_day, seconds
+from onebaton.core.views import GapRow, ReportView, SampleRow, StageRow, StepRow
+from onebaton.output.report.kept import (
     LEFT,
     RIGHT,
     Row,
@@ -20,9 +23,6 @@ from onebaton.report.kept import (
     newest_run,
     render,
 )
-from onebaton.state.journal import Journal
-from onebaton.templates import markdown, of_day, seconds
-from onebaton.views import GapRow, ReportView, SampleRow, StageRow, StepRow
 
 T = 1_795_363_200.0  # 2026-11-22 16:00:00 UTC
 EVIL = "<script>alert(1)</script> | `x` [y](javascript:z)"

@@ -7,11 +7,11 @@ from tests.fakes.desired import desired
 from tests.fakes.planned.seen import OLD, PRIOR, cut_over
 from tests.fakes.planned.zone import zone
 
-from onebaton.model.cutover import CutoverPhase
-from onebaton.model.facts import PremigratedCopy, PremigrationStage, SupervisorState
-from onebaton.model.world import World
-from onebaton.model.zone import Vip
-from onebaton.report.status import status_view
+from onebaton.core.model.cutover import CutoverPhase
+from onebaton.core.model.facts import PremigratedCopy, PremigrationStage, SupervisorState
+from onebaton.core.model.world import World
+from onebaton.core.model.zone import Vip
+from onebaton.output.report.status import status_view
 
 VIP = Vip("10.0.0.100", 24, "eth0")
 

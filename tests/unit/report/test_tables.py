@@ -10,20 +10,12 @@ from tests.fakes.planned.zone import zone
 from tests.unit.commands.test_clones import ROW as CLONE
 from tests.unit.report.test_tables_rehearsal import VIEW as REHEARSAL
 
-from onebaton.health.check import Diagnosis
-from onebaton.health.doctor import CHECKS, DoctorView
-from onebaton.health.drift import Drift, DriftView
-from onebaton.image.catalogue import ImageRow, ImageView, PackageRow
-from onebaton.model.finding import Verdict
-from onebaton.model.image import Image, Schema
-from onebaton.planner import PlanRow, PlanView, describe_roll, plan_roll
-from onebaton.report import tables
-from onebaton.report.console import to_json
-from onebaton.report.kept import FORMATS, KeptRow
-from onebaton.report.parts import Columns
-from onebaton.report.status import ClonesView, CloneView, MemberRow, NodeRow, StatusView
-from onebaton.report.wrapping import wrap
-from onebaton.views import (
+from onebaton.checks.health.check import Diagnosis
+from onebaton.checks.health.doctor import CHECKS, DoctorView
+from onebaton.checks.health.drift import Drift, DriftView
+from onebaton.core.model.finding import Verdict
+from onebaton.core.model.image import Image, Schema
+from onebaton.core.views import (
     BackupRow,
     ClosingNote,
     DetailNote,
@@ -32,6 +24,14 @@ from onebaton.views import (
     ReportView,
     StepRow,
 )
+from onebaton.machines.image.catalogue import ImageRow, ImageView, PackageRow
+from onebaton.output.report import tables
+from onebaton.output.report.console import to_json
+from onebaton.output.report.kept import FORMATS, KeptRow
+from onebaton.output.report.parts import Columns
+from onebaton.output.report.status import ClonesView, CloneView, MemberRow, NodeRow, StatusView
+from onebaton.output.report.wrapping import wrap
+from onebaton.upgrade.planner import PlanRow, PlanView, describe_roll, plan_roll
 
 LEADER = MemberRow(
     0,

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from onebaton.report import console, tables
-from onebaton.views import PartRow, RehearsalView, TableRow
+from onebaton.core.views import PartRow, RehearsalView, TableRow
+from onebaton.output.report import console, tables
 
 VIEW = RehearsalView(
     title="rehearsal of zone z on OpenNebula 7.0.2",

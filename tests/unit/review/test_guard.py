@@ -8,12 +8,11 @@ from tests.fakes.clock import VirtualClock
 from tests.fakes.planned.plans import SETTINGS, STATE, planned, planned_cut
 from tests.fakes.store import MemoryStore
 
-from onebaton.errors import RefusedError, UnreadableError
-from onebaton.model.node import StateIdentity
-from onebaton.planner import plan_roll
-from onebaton.review.artefact import Artefact, ListedServer, Waypoint
-from onebaton.review.compose import waypoint_of
-from onebaton.review.guard import (
+from onebaton.core.errors import RefusedError, UnreadableError
+from onebaton.core.model.node import StateIdentity
+from onebaton.output.review.artefact import Artefact, ListedServer, Waypoint
+from onebaton.output.review.compose import waypoint_of
+from onebaton.output.review.guard import (
     Deviation,
     PlanGuard,
     PlanInputs,
@@ -21,9 +20,10 @@ from onebaton.review.guard import (
     changed_steps,
     changed_zone,
 )
-from onebaton.review.plan_file import PlanFile
-from onebaton.rollout.events import Observed, StepBegun
-from onebaton.rollout.plan import Plan
+from onebaton.output.review.plan_file import PlanFile
+from onebaton.upgrade.planner import plan_roll
+from onebaton.upgrade.rollout.events import Observed, StepBegun
+from onebaton.upgrade.rollout.plan import Plan
 
 DIGEST = "sha256:" + "a" * 64
 AROUND = PlanInputs(

@@ -15,12 +15,12 @@ from cryptography.hazmat.primitives.serialization import (
 )
 from tests.fakes.planned.plans import planned
 
-from onebaton.errors import ConfigError, RefusedError, UnreadableError, UsageError
-from onebaton.model.secret import Secret
-from onebaton.review import plan_file
-from onebaton.review.artefact import Artefact, plain
-from onebaton.review.plan_file import sign
-from onebaton.state.store import canonical, digest_of
+from onebaton.core.errors import ConfigError, RefusedError, UnreadableError, UsageError
+from onebaton.core.model.secret import Secret
+from onebaton.core.state.store import canonical, digest_of
+from onebaton.output.review import plan_file
+from onebaton.output.review.artefact import Artefact, plain
+from onebaton.output.review.plan_file import sign
 
 
 class Reviewer:

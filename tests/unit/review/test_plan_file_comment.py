@@ -7,11 +7,12 @@ import pytest
 from tests.fakes.desired import lost
 from tests.fakes.planned.plans import finding, planned, planned_cut
 
-from onebaton.errors import RefusedError
-from onebaton.image.catalogue import PackageRow
-from onebaton.model.finding import Verdict
-from onebaton.review.artefact import Artefact, essence
-from onebaton.review.comment import (
+from onebaton.core.errors import RefusedError
+from onebaton.core.model.finding import Verdict
+from onebaton.core.templates import markdown
+from onebaton.machines.image.catalogue import PackageRow
+from onebaton.output.review.artefact import Artefact, essence
+from onebaton.output.review.comment import (
     MAX_LENGTH,
     Background,
     Machines,
@@ -19,7 +20,6 @@ from onebaton.review.comment import (
     plan_comment,
     refusal_comment,
 )
-from onebaton.templates import markdown
 
 COMMAND = "onebaton rollout --config cluster.yaml --plan plan.json"
 

@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from onebaton.config.load import load
-from onebaton.errors import ConfigError
-from onebaton.model.node import StateIdentity
-from onebaton.platform.terraform import recorded_changes, state_identity
-from onebaton.review.settings import changed_settings, settings_of
+from onebaton.core.config.load import load
+from onebaton.core.errors import ConfigError
+from onebaton.core.model.node import StateIdentity
+from onebaton.machines.platform.terraform import recorded_changes, state_identity
+from onebaton.output.review.settings import changed_settings, settings_of
 
 
 def resource(address: str = "node.a", **change: object) -> dict[str, object]:

@@ -6,9 +6,9 @@ import pytest
 from tests.fakes.desired import desired, next_release
 from tests.fakes.planned.zone import zone
 
-from onebaton.model.image import Schema
-from onebaton.review.undo import Change, describe_revert
-from onebaton.rollout.situation import Situation
+from onebaton.core.model.image import Schema
+from onebaton.output.review.undo import Change, describe_revert
+from onebaton.upgrade.rollout.situation import Situation
 
 PATCH, SAME = Change("6.10.0"), Change("6.10.5")
 CUT = next_release(3)

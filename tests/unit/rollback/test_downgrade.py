@@ -7,8 +7,8 @@ import zlib
 import pytest
 from tests.fakes.rows import Rows, row
 
-from onebaton.rollback.chain import Chain
-from onebaton.series.downgrade.rows import Pair, Row, list_differences
+from onebaton.core.series.downgrade.rows import Pair, Row, list_differences
+from onebaton.upgrade.rollback.chain import Chain
 
 TO_6_10 = Chain("6.10.0", "7.4.0", "6.10.0")
 TO_7_4 = Chain("7.4.0", "7.6.0", "7.4.0")

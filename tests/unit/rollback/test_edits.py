@@ -2,10 +2,10 @@
 
 import pytest
 
-from onebaton.configuration.changes import BASIS, Edited
-from onebaton.configuration.inherited import RECORD, plan_update
-from onebaton.node.files import File
-from onebaton.rollback.edits.compare import HOSTS, Edit, is_lacking, list_edits
+from onebaton.machines.node.files import File
+from onebaton.machines.node_files.changes import BASIS, Edited
+from onebaton.machines.node_files.inherited import RECORD, plan_update
+from onebaton.upgrade.rollback.edits.compare import HOSTS, Edit, is_lacking, list_edits
 
 CONF, RC = "etc/one/oned.conf", "var/lib/one/remotes/etc/kvmrc"
 

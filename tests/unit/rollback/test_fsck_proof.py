@@ -4,12 +4,12 @@ from unittest.mock import Mock
 
 import pytest
 
-from onebaton.model.node import SshTarget
-from onebaton.node.migration.new_nodes import read_onedb
-from onebaton.rehearsal.migrations import Migrations
-from onebaton.rollback.databases.fsck_findings import FsckResult
-from onebaton.rollback.databases.proof import Proof
-from onebaton.rollback.exemptions import exempt
+from onebaton.core.model.node import SshTarget
+from onebaton.machines.node.migration.new_nodes import read_onedb
+from onebaton.upgrade.rehearsal.migrations import Migrations
+from onebaton.upgrade.rollback.databases.fsck_findings import FsckResult
+from onebaton.upgrade.rollback.databases.proof import Proof
+from onebaton.upgrade.rollback.exemptions import exempt
 
 OLD, NEW = SshTarget("old", ""), SshTarget("new", "")
 COUNTER = "User 2 quotas: RUNNING_VMS_USED has 2 \tis\t1"

@@ -7,17 +7,17 @@ from tests.fakes.desired import desired
 from tests.fakes.planned.seen import OLD, PRIOR, cut_over
 from tests.fakes.planned.zone import zone
 
-from onebaton.cutover.finalize import describe_foreign_machines
-from onebaton.errors import RefusedError, UnavailableError
-from onebaton.model.cutover import CutoverPhase, WritesSinceCut
-from onebaton.model.image import Schema
-from onebaton.model.node import SshTarget
-from onebaton.model.world import World
-from onebaton.rollback import losses
-from onebaton.rollback.losses import NOTHING
-from onebaton.rollback.methods import is_undecided
-from onebaton.rollback.plan import choose_rollback
-from onebaton.rollback.sides import find_sides
+from onebaton.core.errors import RefusedError, UnavailableError
+from onebaton.core.model.cutover import CutoverPhase, WritesSinceCut
+from onebaton.core.model.image import Schema
+from onebaton.core.model.node import SshTarget
+from onebaton.core.model.world import World
+from onebaton.upgrade.cutover.finalize import describe_foreign_machines
+from onebaton.upgrade.rollback import losses
+from onebaton.upgrade.rollback.losses import NOTHING
+from onebaton.upgrade.rollback.methods import is_undecided
+from onebaton.upgrade.rollback.plan import choose_rollback
+from onebaton.upgrade.rollback.sides import find_sides
 
 SOME = WritesSinceCut(12, 1700000000.0, 1700000060.0, {"vm_pool": 2, "document_pool": 5})
 

@@ -3,8 +3,8 @@
 import pytest
 from tests.fakes.rows import Rows, row
 
-from onebaton.rollback.chain import Chain
-from onebaton.rollback.obstacles import Obstacles
+from onebaton.upgrade.rollback.chain import Chain
+from onebaton.upgrade.rollback.obstacles import Obstacles
 
 TO_6_10 = Obstacles(Chain("6.10.0", "7.4.0", "6.10.0"), {"tm/local", "auth/saml"})
 TO_7_4 = Obstacles(Chain("7.4.0", "7.6.0", "7.4.0", "7.5.80"), ())

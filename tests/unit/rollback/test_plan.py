@@ -6,16 +6,16 @@ import pytest
 from tests.fakes.desired import desired, next_release
 from tests.fakes.planned.zone import Lab, zone
 
-from onebaton.cutover.finalize import Finalize, plan_finalize
-from onebaton.errors import RefusedError
-from onebaton.model.cutover import CutoverPhase
-from onebaton.model.image import Schema
-from onebaton.model.node import NodeState
-from onebaton.planner import plan_roll
-from onebaton.rollback.plan import plan_rollback
-from onebaton.rollback.step import RollBack
-from onebaton.rollout.plan import Plan
-from onebaton.rollout.steps.provision import Destroy
+from onebaton.core.errors import RefusedError
+from onebaton.core.model.cutover import CutoverPhase
+from onebaton.core.model.image import Schema
+from onebaton.core.model.node import NodeState
+from onebaton.upgrade.cutover.finalize import Finalize, plan_finalize
+from onebaton.upgrade.planner import plan_roll
+from onebaton.upgrade.rollback.plan import plan_rollback
+from onebaton.upgrade.rollback.step import RollBack
+from onebaton.upgrade.rollout.plan import Plan
+from onebaton.upgrade.rollout.steps.provision import Destroy
 
 
 def served(size: int = 3, slot: str | None = "a") -> Lab:

@@ -3,10 +3,10 @@
 import pytest
 from tests.fakes.rows import row
 
-from onebaton.node.drivers.stale_database import find_unrecorded_use
-from onebaton.rollback import protections, stale
-from onebaton.rollback.protections import MANAGE, USE
-from onebaton.series.downgrade.rows import Pair
+from onebaton.core.series.downgrade.rows import Pair
+from onebaton.machines.node.drivers.stale_database import find_unrecorded_use
+from onebaton.upgrade.rollback import protections, stale
+from onebaton.upgrade.rollback.protections import MANAGE, USE
 
 USED = "<VMS><ID>3</ID></VMS>"
 PERSISTENT = "<PERSISTENT>1</PERSISTENT>"

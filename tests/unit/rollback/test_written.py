@@ -2,8 +2,8 @@
 
 import pytest
 
-from onebaton.node.database.tables import Table
-from onebaton.rollback.databases.written import add_written, key_of
+from onebaton.machines.node.database.tables import Table
+from onebaton.upgrade.rollback.databases.written import add_written, key_of
 
 KEYS = {"vm_pool": ("oid",), "history": ("vid", "seq"), "pool_control": ("tablename",)}
 TABLES = {name: Table(name, (), key) for name, key in KEYS.items()}

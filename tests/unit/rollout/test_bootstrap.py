@@ -8,12 +8,12 @@ from tests.fakes.desired import desired, image
 from tests.fakes.planned.plans import reasons_by_id, refused_for
 from tests.fakes.planned.zone import Lab, bare, zone
 
-from onebaton.model.node import NodeState
-from onebaton.model.world import World
-from onebaton.planner import plan_roll
-from onebaton.rollout.bootstrap import plan_bootstrap
-from onebaton.rollout.plan import Plan
-from onebaton.rollout.steps.join import Join, Restart
+from onebaton.core.model.node import NodeState
+from onebaton.core.model.world import World
+from onebaton.upgrade.planner import plan_roll
+from onebaton.upgrade.rollout.bootstrap import plan_bootstrap
+from onebaton.upgrade.rollout.plan import Plan
+from onebaton.upgrade.rollout.steps.join import Join, Restart
 
 
 def planned(lab: Lab) -> Plan:

@@ -6,9 +6,9 @@ import pytest
 from tests.fakes.desired import desired
 from tests.fakes.simulated.tool import Tool, running_zone
 
-from onebaton.model.federation import FederatedZone
-from onebaton.rollout.federation_gates import check_zones
-from onebaton.rollout.situation import Situation
+from onebaton.core.model.federation import FederatedZone
+from onebaton.upgrade.rollout.federation_gates import check_zones
+from onebaton.upgrade.rollout.situation import Situation
 
 VIP, SERVER = "http://10.0.0.100:2633/RPC2", "http://10.0.0.11:2633/RPC2"
 MASTER = FederatedZone(0, "east", VIP, "master", "6.10.0", 0)

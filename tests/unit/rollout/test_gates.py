@@ -9,11 +9,11 @@ from tests.fakes.planned.machine import Machine
 from tests.fakes.planned.plans import blockers, refused_for
 from tests.fakes.planned.zone import Lab, zone
 
-from onebaton.model.image import UNKNOWN_SCHEMA, Schema
-from onebaton.model.node import NodeState
-from onebaton.model.zone import Server
-from onebaton.planner import plan_roll
-from onebaton.series.versions import version_key
+from onebaton.core.model.image import UNKNOWN_SCHEMA, Schema
+from onebaton.core.model.node import NodeState
+from onebaton.core.model.zone import Server
+from onebaton.core.series.versions import version_key
+from onebaton.upgrade.planner import plan_roll
 
 
 def only_reason(lab: Lab, cause: str) -> str:

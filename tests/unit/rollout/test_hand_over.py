@@ -7,8 +7,8 @@ import pytest
 from tests.fakes.desired import desired
 from tests.fakes.simulated.tool import Tool, running_zone
 
-from onebaton.rollout.steps.hand_over import HandOver
-from onebaton.rollout.steps.step import Preparing
+from onebaton.upgrade.rollout.steps.hand_over import HandOver
+from onebaton.upgrade.rollout.steps.step import Preparing
 
 
 @pytest.mark.parametrize(("lags_s", "is_slowed"), [(0.0, False), (600.0, True)])

@@ -1,6 +1,6 @@
 """Steps keep the numbers of their plan."""
 
-from onebaton.rollout.numbers import StepNumbers
+from onebaton.upgrade.rollout.numbers import StepNumbers
 
 PLAN = ("seed", "hosts:1", "cut", "hosts:1")
 

@@ -9,8 +9,8 @@ from tests.fakes.desired import desired, image
 from tests.fakes.planned.plans import carry_out
 from tests.fakes.planned.zone import Lab, zone
 
-from onebaton.planner import plan_roll
-from onebaton.rollout.plan import Plan
+from onebaton.upgrade.planner import plan_roll
+from onebaton.upgrade.rollout.plan import Plan
 
 relaxed = settings(
     max_examples=40, deadline=None, suppress_health_check=[HealthCheck.too_slow], derandomize=True

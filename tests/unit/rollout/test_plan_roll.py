@@ -10,14 +10,14 @@ from tests.fakes.desired import desired, image
 from tests.fakes.planned.plans import blockers, carry_out, ids
 from tests.fakes.planned.zone import Lab, zone
 
-from onebaton.errors import RefusedError, UnavailableError
-from onebaton.model.image import Schema
-from onebaton.model.node import NodeState
-from onebaton.planner import plan_roll
-from onebaton.rollout.plan import Plan
-from onebaton.rollout.steps.hand_over import HandOver
-from onebaton.rollout.steps.join import Join
-from onebaton.rollout.steps.provision import Provision
+from onebaton.core.errors import RefusedError, UnavailableError
+from onebaton.core.model.image import Schema
+from onebaton.core.model.node import NodeState
+from onebaton.upgrade.planner import plan_roll
+from onebaton.upgrade.rollout.plan import Plan
+from onebaton.upgrade.rollout.steps.hand_over import HandOver
+from onebaton.upgrade.rollout.steps.join import Join
+from onebaton.upgrade.rollout.steps.provision import Provision
 
 #: More than any rollout of nine nodes with a few crashes takes.
 ENOUGH = 200

@@ -11,16 +11,16 @@ from tests.fakes.desired import desired, image, next_release
 from tests.fakes.planned.plans import carry_out, ids, reasons_by_id
 from tests.fakes.planned.zone import Lab, zone
 
-from onebaton.errors import RefusedError, UnavailableError
-from onebaton.model.image import Schema
-from onebaton.model.node import NodeState
-from onebaton.model.zone import Server
-from onebaton.planner import plan_roll
-from onebaton.rollout.plan import SWAP_RUNBOOK, Choice, Plan
-from onebaton.rollout.repair import plan_swap_back
-from onebaton.rollout.situation import Situation
-from onebaton.rollout.steps.hand_over import HandOver
-from onebaton.rollout.steps.retire import Swap
+from onebaton.core.errors import RefusedError, UnavailableError
+from onebaton.core.model.image import Schema
+from onebaton.core.model.node import NodeState
+from onebaton.core.model.zone import Server
+from onebaton.upgrade.planner import plan_roll
+from onebaton.upgrade.rollout.plan import SWAP_RUNBOOK, Choice, Plan
+from onebaton.upgrade.rollout.repair import plan_swap_back
+from onebaton.upgrade.rollout.situation import Situation
+from onebaton.upgrade.rollout.steps.hand_over import HandOver
+from onebaton.upgrade.rollout.steps.retire import Swap
 
 #: More than any swap of nine servers with a few crashes takes.
 ENOUGH = 200
@@ -413,11 +413,11 @@ def test_two_that_are_out_at_once_would_be_found_out(monkeypatch):
         return (Swap(left[0].server, spec), "it is old") if spec is not None else None
 
     broken = (swap_unchecked, *SWAP_RUNBOOK)
-    monkeypatch.setattr("onebaton.rollout.plan.SWAP_RUNBOOK", broken)
+    monkeypatch.setattr("onebaton.upgrade.rollout.plan.SWAP_RUNBOOK", broken)
     lab = of()
     with pytest.raises(RefusedError, match="would lose the quorum: swap server 2"):
         plan_roll(lab.desired, lab.observe())
-    monkeypatch.setattr("onebaton.rollout.plan.require_quorum", lambda *_: None)
+    monkeypatch.setattr("onebaton.upgrade.rollout.plan.require_quorum", lambda *_: None)
     first, second, *_ = plan_roll(lab.desired, lab.observe()).steps
     lab.do(first)
     with pytest.raises(DangerError, match="are healthy"):

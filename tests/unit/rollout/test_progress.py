@@ -8,21 +8,21 @@ from tests.fakes.desired import desired, image, next_release
 from tests.fakes.planned.zone import Lab, zone
 from tests.fakes.store import MemoryStore, notes_in
 
-from onebaton.errors import RefusedError, Status, UnreadableError
-from onebaton.model.node import NodeState
-from onebaton.model.world import World
-from onebaton.model.zone import Vip
-from onebaton.planner import plan_roll
-from onebaton.report.status import describe_abort, status_view
-from onebaton.rollout.desired import DesiredState, Replacement
-from onebaton.rollout.progress import (
+from onebaton.core.errors import RefusedError, Status, UnreadableError
+from onebaton.core.model.node import NodeState
+from onebaton.core.model.world import World
+from onebaton.core.model.zone import Vip
+from onebaton.output.report.status import describe_abort, status_view
+from onebaton.upgrade.planner import plan_roll
+from onebaton.upgrade.rollout.desired import DesiredState, Replacement
+from onebaton.upgrade.rollout.progress import (
     PendingChanges,
     RolloutRecord,
     conflicting_rollout,
     goal_of,
     half_done,
 )
-from onebaton.rollout.repair import find_former, plan_abort, plan_swap_back
+from onebaton.upgrade.rollout.repair import find_former, plan_abort, plan_swap_back
 
 GOAL = goal_of(desired(3), 1.5)
 OTHER = desired(3, of=image("6.10.6"))

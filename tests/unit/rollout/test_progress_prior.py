@@ -6,10 +6,10 @@ from dataclasses import replace
 import pytest
 from tests.fakes.store import MemoryStore, notes_in
 
-from onebaton.errors import Status, UnreadableError
-from onebaton.model.cutover import CutoverPhase, CutoverRecord
-from onebaton.model.image import Schema
-from onebaton.model.zone import Server, Zone
+from onebaton.core.errors import Status, UnreadableError
+from onebaton.core.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.core.model.image import Schema
+from onebaton.core.model.zone import Server, Zone
 
 PRIOR = CutoverRecord(
     zone=Zone(

@@ -8,10 +8,10 @@ from tests.fakes.desired import desired
 from tests.fakes.simulated.machines import SCHEMA, FakeDatabase, FakeFrontEnds, FakeMachine
 from tests.fakes.simulated.tool import Tool, running_zone
 
-from onebaton.errors import StepFailedError
-from onebaton.model.node import SshTarget
-from onebaton.rollout.steps.hand_over import prove_nothing_lost
-from onebaton.rollout.steps.proof import MAX_ROUNDS, until_caught_up
+from onebaton.core.errors import StepFailedError
+from onebaton.core.model.node import SshTarget
+from onebaton.upgrade.rollout.steps.hand_over import prove_nothing_lost
+from onebaton.upgrade.rollout.steps.proof import MAX_ROUNDS, until_caught_up
 
 
 def taken(rounds: Sequence[int]) -> int:

@@ -9,11 +9,11 @@ from tests.fakes.desired import desired, next_release
 from tests.fakes.planned.plans import ids, reasons_by_id
 from tests.fakes.planned.zone import Lab, zone
 
-from onebaton.errors import RefusedError
-from onebaton.model.node import NodeState
-from onebaton.planner import plan_roll
-from onebaton.rollout.plan import Plan
-from onebaton.rollout.repair import plan_abort
+from onebaton.core.errors import RefusedError
+from onebaton.core.model.node import NodeState
+from onebaton.upgrade.planner import plan_roll
+from onebaton.upgrade.rollout.plan import Plan
+from onebaton.upgrade.rollout.repair import plan_abort
 
 relaxed = settings(
     max_examples=40, deadline=None, suppress_health_check=[HealthCheck.too_slow], derandomize=True

@@ -7,12 +7,12 @@ from tests.fakes.desired import desired, image, next_release
 from tests.fakes.planned.plans import reasons_by_id
 from tests.fakes.planned.zone import Lab, zone
 
-from onebaton.errors import RefusedError, Status, UsageError
-from onebaton.model.node import NodeState
-from onebaton.planner import plan_roll
-from onebaton.rollout.bootstrap import plan_bootstrap
-from onebaton.rollout.plan import Plan
-from onebaton.rollout.repair import plan_abort, plan_park, plan_unpark
+from onebaton.core.errors import RefusedError, Status, UsageError
+from onebaton.core.model.node import NodeState
+from onebaton.upgrade.planner import plan_roll
+from onebaton.upgrade.rollout.bootstrap import plan_bootstrap
+from onebaton.upgrade.rollout.plan import Plan
+from onebaton.upgrade.rollout.repair import plan_abort, plan_park, plan_unpark
 
 GOAL = desired(3, of=image("6.10.0"))
 relaxed = settings(

@@ -10,14 +10,14 @@ from tests.fakes.desired import desired, image
 from tests.fakes.planned.plans import reasons_by_id, refused_for
 from tests.fakes.planned.zone import Lab, zone
 
-from onebaton.errors import RefusedError, UsageError
-from onebaton.model.node import NodeState
-from onebaton.planner import plan_roll
-from onebaton.rollout.desired import DesiredState, Replacement
-from onebaton.rollout.lost import plan_removal
-from onebaton.rollout.plan import Plan
-from onebaton.rollout.progress import goal_of
-from onebaton.rollout.repair import begin_replacement, plan_park, plan_replace, size_of
+from onebaton.core.errors import RefusedError, UsageError
+from onebaton.core.model.node import NodeState
+from onebaton.upgrade.planner import plan_roll
+from onebaton.upgrade.rollout.desired import DesiredState, Replacement
+from onebaton.upgrade.rollout.lost import plan_removal
+from onebaton.upgrade.rollout.plan import Plan
+from onebaton.upgrade.rollout.progress import goal_of
+from onebaton.upgrade.rollout.repair import begin_replacement, plan_park, plan_replace, size_of
 
 GOAL = desired(3, of=image("6.10.0"))
 relaxed = settings(

@@ -9,15 +9,20 @@ import pytest
 from tests.fakes.clock import VirtualClock
 from tests.fakes.reporter import ListReporter
 
-from onebaton.errors import InterruptedRunError, RefusedError, StepFailedError, UnavailableError
-from onebaton.model.zone import Quorum
-from onebaton.rollout.events import EventStream, Observed, StepEnded
-from onebaton.rollout.interim import InterimStep, NextAction
-from onebaton.rollout.plan import Plan, Transition
-from onebaton.rollout.runner import Runner
-from onebaton.rollout.steps.step import Step
-from onebaton.state import journal
-from onebaton.state.store import DirectoryStore
+from onebaton.core.errors import (
+    InterruptedRunError,
+    RefusedError,
+    StepFailedError,
+    UnavailableError,
+)
+from onebaton.core.model.zone import Quorum
+from onebaton.core.state import journal
+from onebaton.core.state.store import DirectoryStore
+from onebaton.upgrade.rollout.events import EventStream, Observed, StepEnded
+from onebaton.upgrade.rollout.interim import InterimStep, NextAction
+from onebaton.upgrade.rollout.plan import Plan, Transition
+from onebaton.upgrade.rollout.runner import Runner
+from onebaton.upgrade.rollout.steps.step import Step
 
 QUORUM = Quorum(3, 3)
 

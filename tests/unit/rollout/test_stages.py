@@ -6,22 +6,22 @@ import pytest
 from tests.fakes.desired import desired, image
 from tests.fakes.planned.zone import zone
 
-from onebaton.config.schema import Stage
-from onebaton.cutover.prepare import Hold, Prepare
-from onebaton.cutover.step import CutOver
-from onebaton.model.cutover import CutoverPhase, CutoverRecord
-from onebaton.model.image import Schema
-from onebaton.model.node import NodeSpec
-from onebaton.model.world import Health, Member, World
-from onebaton.model.zone import Quorum, RaftState, RaftStatus, Server, Zone
-from onebaton.planner import plan_roll
-from onebaton.rollout.plan import Plan, Transition
-from onebaton.rollout.stages import CUT, ROLL, assign_stages
-from onebaton.rollout.steps.hand_over import HandOver
-from onebaton.rollout.steps.join import Join, ResetElectionTimeout, Restart
-from onebaton.rollout.steps.provision import Destroy, Provision, Seed
-from onebaton.rollout.steps.retire import Retire
-from onebaton.rollout.steps.step import Step
+from onebaton.core.config.schema import Stage
+from onebaton.core.model.cutover import CutoverPhase, CutoverRecord
+from onebaton.core.model.image import Schema
+from onebaton.core.model.node import NodeSpec
+from onebaton.core.model.world import Health, Member, World
+from onebaton.core.model.zone import Quorum, RaftState, RaftStatus, Server, Zone
+from onebaton.upgrade.cutover.prepare import Hold, Prepare
+from onebaton.upgrade.cutover.step import CutOver
+from onebaton.upgrade.planner import plan_roll
+from onebaton.upgrade.rollout.plan import Plan, Transition
+from onebaton.upgrade.rollout.stages import CUT, ROLL, assign_stages
+from onebaton.upgrade.rollout.steps.hand_over import HandOver
+from onebaton.upgrade.rollout.steps.join import Join, ResetElectionTimeout, Restart
+from onebaton.upgrade.rollout.steps.provision import Destroy, Provision, Seed
+from onebaton.upgrade.rollout.steps.retire import Retire
+from onebaton.upgrade.rollout.steps.step import Step
 
 IMAGE = image()
 QUORUM = Quorum(3, 3)

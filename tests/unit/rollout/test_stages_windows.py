@@ -5,8 +5,8 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from onebaton.config.schema import Window
-from onebaton.rollout.staging.boundaries import explain_closed
+from onebaton.core.config.schema import Window
+from onebaton.upgrade.rollout.stage_control.boundaries import explain_closed
 
 BERLIN = ZoneInfo("Europe/Berlin")
 

@@ -12,8 +12,8 @@ from botocore.exceptions import (
     UnauthorizedSSOTokenError,
 )
 
-from onebaton.errors import UnavailableError
-from onebaton.state.aws_session import Service
+from onebaton.core.errors import UnavailableError
+from onebaton.core.state.aws_session import Service
 
 REASON = "It is forbidden by a policy."
 SAID = f"{REASON} AWS4-HMAC-SHA256 Credential=AKIAKEY/s3, Signature=s3cret"

@@ -11,11 +11,11 @@ import pytest
 from tests.fakes.clock import VirtualClock
 from tests.fakes.reporter import ListReporter
 
-from onebaton.errors import LockedError, UnavailableError, UnreadableError
-from onebaton.model.node import SshTarget
-from onebaton.state import lock
-from onebaton.state.store import DirectoryStore
-from onebaton.state.zone_lock import ZoneLock
+from onebaton.core.errors import LockedError, UnavailableError, UnreadableError
+from onebaton.core.model.node import SshTarget
+from onebaton.core.state import lock
+from onebaton.core.state.store import DirectoryStore
+from onebaton.core.state.zone_lock import ZoneLock
 
 
 def hold(store, *, break_lock=False, reporter=None, at=lock.YOUNG_S):
@@ -97,8 +97,8 @@ def test_a_process_of_this_host_that_is_gone_loses_the_lock(tmp_path):
 HOLD = """
 import sys, time
 from pathlib import Path
-from onebaton.state.store import DirectoryStore
-from onebaton.state import lock
+from onebaton.core.state.store import DirectoryStore
+from onebaton.core.state import lock
 from onebaton.context.local import SystemClock
 with lock.held(DirectoryStore(Path(sys.argv[1])), SystemClock(), None, "onebaton rollout"):
     print("held", flush=True)

@@ -5,11 +5,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from onebaton import process
-from onebaton.errors import StepFailedError, UnreadableError
-from onebaton.model.node import SshTarget
-from onebaton.node.lock_files import SshLockFiles
-from onebaton.state.zone_lock import read_owners
+from onebaton.core import process
+from onebaton.core.errors import StepFailedError, UnreadableError
+from onebaton.core.model.node import SshTarget
+from onebaton.core.state.zone_lock import read_owners
+from onebaton.machines.node.lock_files import SshLockFiles
 
 HOST = SshTarget("here", "127.0.0.1")
 

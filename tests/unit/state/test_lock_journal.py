@@ -3,9 +3,9 @@
 import pytest
 from tests.fakes.clock import VirtualClock
 
-from onebaton.errors import UnreadableError
-from onebaton.state import journal
-from onebaton.state.store import DirectoryStore
+from onebaton.core.errors import UnreadableError
+from onebaton.core.state import journal
+from onebaton.core.state.store import DirectoryStore
 
 
 def test_entries_are_read_in_the_order_they_were_written(tmp_path):

@@ -4,11 +4,11 @@ from pathlib import Path
 
 import pytest
 
-from onebaton.config.repository import RepositoryConfig
-from onebaton.errors import UnavailableError
-from onebaton.image.repository import read_index
-from onebaton.state import mounts
-from onebaton.state.store import DirectoryStore
+from onebaton.core.config.repository import RepositoryConfig
+from onebaton.core.errors import UnavailableError
+from onebaton.core.state import mounts
+from onebaton.core.state.store import DirectoryStore
+from onebaton.machines.image.repository import read_index
 
 
 @pytest.fixture

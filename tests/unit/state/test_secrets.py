@@ -6,10 +6,10 @@ import pickle
 import pytest
 from tests.fakes.reporter import ListReporter
 
-from onebaton.config.types import SecretSource
-from onebaton.errors import ConfigError
-from onebaton.model.secret import Secret
-from onebaton.state.secrets import resolve
+from onebaton.core.config.types import SecretSource
+from onebaton.core.errors import ConfigError
+from onebaton.core.model.secret import Secret
+from onebaton.core.state.secrets import resolve
 
 KEY = "zone.credentials.password"
 

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from onebaton.errors import UnavailableError
-from onebaton.state.store import DirectoryStore, os
+from onebaton.core.errors import UnavailableError
+from onebaton.core.state.store import DirectoryStore, os
 
 
 def test_a_write_that_is_interrupted_leaves_the_old_content_and_no_leftover(

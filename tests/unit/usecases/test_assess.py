@@ -11,15 +11,15 @@ from tests.fakes.examiner import sound
 from tests.unit.adoption.test_draft import found, printed
 
 from onebaton import main
-from onebaton.adoption.assessed import DIRECTORY
-from onebaton.adoption.option_names import name_options, naming_options
-from onebaton.config.load import load
-from onebaton.errors import OnebatonError, UnavailableError
-from onebaton.health.check import CloudInputs
-from onebaton.health.doctor import judge_cloud
-from onebaton.model.survey import CloudSurvey
-from onebaton.report.console import PlainReporter
-from onebaton.report.phases import PhaseReporter
+from onebaton.checks.health.check import CloudInputs
+from onebaton.checks.health.doctor import judge_cloud
+from onebaton.core.config.load import load
+from onebaton.core.errors import OnebatonError, UnavailableError
+from onebaton.core.model.survey import CloudSurvey
+from onebaton.output.report.console import PlainReporter
+from onebaton.output.report.phases import PhaseReporter
+from onebaton.upgrade.adoption.assessed import DIRECTORY
+from onebaton.upgrade.adoption.option_names import name_options, naming_options
 from onebaton.usecases import assess
 from onebaton.usecases.adopt import Access, check_access
 

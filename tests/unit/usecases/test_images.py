@@ -11,13 +11,13 @@ from tests.fakes.store import MemoryStore
 
 from onebaton import main
 from onebaton.context.context import Context
-from onebaton.errors import RefusedError, Status, UnreadableError
-from onebaton.image.catalogue import Catalogue, ImageRow, plan_pruning
-from onebaton.model.image import Image, Schema
-from onebaton.model.node import NodeSpec
-from onebaton.options import Options
-from onebaton.rollout.desired import Replacement
-from onebaton.rollout.progress import RolloutRecord
+from onebaton.core.errors import RefusedError, Status, UnreadableError
+from onebaton.core.model.image import Image, Schema
+from onebaton.core.model.node import NodeSpec
+from onebaton.core.options import Options
+from onebaton.machines.image.catalogue import Catalogue, ImageRow, plan_pruning
+from onebaton.upgrade.rollout.desired import Replacement
+from onebaton.upgrade.rollout.progress import RolloutRecord
 from onebaton.usecases import images
 
 

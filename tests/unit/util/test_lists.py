@@ -2,7 +2,7 @@
 
 import pytest
 
-from onebaton.util.lists import name_some
+from onebaton.core.util.lists import name_some
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,7 @@
 
 import pytest
 
-from onebaton.util.plural import plural
+from onebaton.core.util.plural import plural
 
 
 @pytest.mark.parametrize(("count", "text"), [(0, "0 servers"), (1, "1 server"), (3, "3 servers")])

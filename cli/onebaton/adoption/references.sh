@@ -1,5 +1,0 @@
-# shellcheck shell=bash
-# Print who uses this single front-end's own address now.
-source ../node/inspection/solo_references.sh
-
-list_solo_references

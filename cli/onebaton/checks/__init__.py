@@ -1,0 +1,1 @@
+"""What tells whether the zone is healthy, and whether the cloud works."""

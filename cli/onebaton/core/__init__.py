@@ -1,0 +1,1 @@
+"""What every other part uses: ``cluster.yaml``, records, the state, the series, and plumbing."""

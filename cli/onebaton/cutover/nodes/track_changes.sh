@@ -1,6 +1,0 @@
-# shellcheck shell=bash
-# Add or remove the change log of a front-end with SQLite.
-: "${mode:?}"  # track or untrack
-source ../../node/database/sqlite.sh
-
-if uses_sqlite; then sqlite "$mode" </dev/null; fi

@@ -1,0 +1,1 @@
+"""What operators do between upgrades, and the upgrade of the hypervisors."""

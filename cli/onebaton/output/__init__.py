@@ -1,0 +1,1 @@
+"""What onebaton shows and writes for people: reports, and plans for a review."""

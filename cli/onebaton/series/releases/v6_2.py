@@ -1,5 +1,0 @@
-"""OpenNebula 6.2."""
-
-from onebaton.series.model import Series
-
-SERIES = Series("6.2", removed_drivers={"host": ("packet",)})

@@ -1,0 +1,1 @@
+"""The way from an adopted zone to the next release, and back."""
