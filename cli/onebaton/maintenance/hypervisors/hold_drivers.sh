@@ -13,10 +13,12 @@ if [ -e $link ] && [ "$(readlink $link)" != $held/rsync ]; then
 fi
 install -d -m 0755 $held
 install -d -o oneadmin $held/drivers
-# If the new release has moved the directory, it looks for these drivers there.
+# If the new release has moved the directory, it looks for these drivers there. VERSION comes last,
+# because it shows that the copy is complete.
 if [ ! -e "$drivers/VERSION" ]; then
   install -d -o oneadmin -g oneadmin "$drivers"
-  runuser -u oneadmin -- /usr/bin/rsync -aL /var/lib/one/remotes/ "$drivers/" </dev/null
+  runuser -u oneadmin -- /usr/bin/rsync -aL --exclude /VERSION /var/lib/one/remotes/ "$drivers/" </dev/null
+  runuser -u oneadmin -- /usr/bin/rsync -aL /var/lib/one/remotes/VERSION "$drivers/" </dev/null
 fi
 {
   echo '#!/bin/bash'
@@ -27,7 +29,10 @@ target=${!#}
 if [[ $1 == --server && $2 != --sender && ${target%%+(/)} == "$drivers" &&
   /etc/systemd/system/opennebula.service -ef /dev/null &&
   $(< /var/lib/one/remotes/VERSION) == "$release" ]]; then
-  [ -e "$drivers/VERSION" ] || /usr/bin/rsync -aL /var/lib/one/remotes/ "$drivers/" </dev/null >&2
+  if [ ! -e "$drivers/VERSION" ]; then
+    /usr/bin/rsync -aL --exclude /VERSION /var/lib/one/remotes/ "$drivers/" &&
+      /usr/bin/rsync -aL /var/lib/one/remotes/VERSION "$drivers/"
+  fi </dev/null >&2
   set -- "${@:1:$#-1}" "$held/drivers/"
 fi
 exec /usr/bin/rsync "$@"
