@@ -59,8 +59,6 @@ class NewDefault(NamedTuple):
 class Misfit(NamedTuple):
     """From the release ``since`` on, an operation with all ``traits`` ends in another way.
 
-    docs/opennebula.md, "Results in another release", has the reason for each.
-
     :param is_mutual: whether neither release can end the other's operation. Otherwise only the
         earlier release cannot end an operation of the later one.
     """

@@ -105,10 +105,15 @@ SERIES = Series(
     },
     removed_drivers={"host": ("firecracker", "lxd")},
     misfits=(
+        # The state is unknown.
         Misfit("6.10.0", "RESTORE"),
+        # The quota and the list of disks become wrong.
         Misfit("6.10.1", "BACKUP.*", ("cd",), is_mutual=True),
+        # The chain gets the wrong format.
         Misfit("6.10.1", "BACKUP.*", ("rbd", "increments")),
+        # The chain is not reset.
         Misfit("6.10.1", "RESTORE", ("increments",)),
+        # The wrong PCI devices or NUMA nodes are freed.
         Misfit("6.10.1", "SAVE_MIGRATE", ("host devices",)),
     ),
     faults=_FAULTS,

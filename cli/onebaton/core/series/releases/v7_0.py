@@ -452,7 +452,9 @@ SERIES = Series(
         ),
     ),
     misfits=(
+        # Removed snapshots stay listed.
         Misfit("7.0.0", "DISK_SNAPSHOT.*", ("linear snapshots",)),
+        # The chain gets the wrong format.
         Misfit("7.0.1", "BACKUP.*", ("rbd", "increments")),
     ),
     harmless=_HARMLESS,

@@ -247,6 +247,7 @@ SERIES = Series(
     traits={"gRPC": "7.2.0"},
     new_defaults=(NewDefault("OS", "MACHINE", "q35", "another chipset", "workload:chipset"),),
     messages="EXEC EXEC_CANCEL",
+    # The message is unknown.
     misfits=(Misfit("7.2.0", "HOTPLUG", ("exec",)),),
     harmless=_HARMLESS,
     faults=_FAULTS,

@@ -145,7 +145,9 @@ SERIES = Series(
     # OpenNebula/one#8163
     traits={"safe live migration on thin LVM": "7.4.2"},
     misfits=(
+        # The host's capacity lacks the VM.
         Misfit("7.4.0", "MIGRATE", ("same host",)),
+        # The quota and the list of disks become wrong.
         Misfit("7.4.0", "BACKUP.*", ("backup options",)),
     ),
     harmless=_HARMLESS,

@@ -1,6 +1,6 @@
 """The operations that cannot be handed over, so that a leader change waits for them. No I/O.
 
-docs/opennebula.md, "Results in another release", has the reason for each.
+docs/opennebula.md, "Results in another release", says which releases were compared.
 """
 
 import re
