@@ -20,7 +20,6 @@ from tests.simulation.test_handover import HOURS, require_handed_over
 from tests.simulation.test_operations import CHANGES, begin_at
 
 from onebaton.core.errors import Status, StepFailedError
-from onebaton.core.state.journal import Journal
 from onebaton.core.state.lock import YOUNG_S, this_process
 from onebaton.core.state.zone_lock import TRUSTED_S, LockRecord, read_owners
 from onebaton.upgrade.rollout.steps.files import FileHandOver
@@ -311,21 +310,17 @@ def test_no_machine_is_asked_in_a_downtime(site: Site, way):
 # A state from before the nodes' copies
 
 
-@pytest.mark.parametrize("is_used_later", [False, True])
-def test_an_early_state_learns_of_a_running_driver(site: Site, is_used_later):
+def test_an_early_state_learns_of_a_running_driver(site: Site):
     cluster, early = site.cluster, site.second
     cluster.write_every = 1000  # it waits for hours
-    journal = Journal(early.store, cluster.clock, "19700101T000000-rollout")
-    journal.write("finished")
     early.store.write("names.json", names := b'{"format": 1, "note": {}}')
     begin_at(cluster, CHANGES["roll"], ["image"], lasts_s=HOURS)
     assert site.first.run("switchover") == Status.LOCKED, site.first.err
     cluster.clock.sleep(5.0)
-    if is_used_later:
-        journal.write("finished")
     early.run("plan")
     assert notes_in(early.store).drivers.load()
-    assert early.store.read("names.json") == (names if is_used_later else None)
+    assert early.store.read("names.json") is None
+    assert names in map(early.store.read, early.store.keys("superseded/"))
     cluster.clock.sleep(HOURS)
     assert early.run("recover") == 0, early.err
     require_handed_over(cluster)

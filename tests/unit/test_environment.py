@@ -62,7 +62,7 @@ def test_a_clean_up_runs_at_the_end_of_its_block(tmp_path: Path):
 
 def test_a_clean_up_runs_when_the_process_group_is_killed(tmp_path: Path):
     (secret := tmp_path / "secret").touch()
-    program = f"""import os, signal; from onebaton import process
+    program = f"""import os, signal; from onebaton.core import process
 with process.cleaning_up(["rm", {str(secret)!r}], timeout_s=60): os.killpg(0, signal.SIGKILL)"""
     killed = subprocess.run([sys.executable, "-c", program], start_new_session=True, check=False)
     assert killed.returncode == -9

@@ -101,7 +101,7 @@ def test_a_silent_stand_by_shows_the_error_of_its_api(ctx, monkeypatch):
 
 def test_a_soak_shows_why_the_zone_is_unreachable():
     soak = Mock(ctx=waiter(observe=silent), **{"runner.stop.is_set.return_value": False})
-    soak.staging.settings.soak_s, soak.staging.progress.soaked = {"join": 60}, ()
+    soak.control.settings.soak_s, soak.control.progress.soaked = {"join": 60}, ()
     soak._begin_soak.return_value.since = 0
     soak._unhealthy = lambda _, problem: OnebatonError(problem)
     assert CAUSE in failure(SoakZone._soak, soak, "join", Mock())
