@@ -143,7 +143,7 @@ install_for_operator() {
     # The command itself reports an invalid configuration.
     settings=$("$VENV/bin/python" - "$config" 2>/dev/null <<'PYTHON'
 import pathlib, sys
-from onebaton.config.load import load
+from onebaton.core.config.load import load
 config = load(pathlib.Path(sys.argv[1]), files=False, examples=True)
 print(config.platform.kind, config.backup is not None, config.terraform)
 PYTHON
