@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
+from uuid import uuid4
 
 from tests.fakes.clock import VirtualClock
 from tests.fakes.reporter import ListReporter
@@ -34,7 +35,11 @@ QUICK_S = 60.0
 
 
 def tiny_root(programs: Sequence[str] = PROGRAMS) -> bytes:
-    """A root file system, as a tar: a shell, and an init that sleeps."""
+    """A root file system, as a tar: a shell, and an init that sleeps.
+
+    No two are equal. ``podman image inspect`` also reads the images with the same layer, and fails
+    if a parallel test removes one of them meanwhile.
+    """
     out = io.BytesIO()
     with tarfile.open(fileobj=out, mode="w", dereference=True) as tar:
         libraries: set[str] = set()
@@ -44,7 +49,7 @@ def tiny_root(programs: Sequence[str] = PROGRAMS) -> bytes:
             tar.add(program, arcname=program.lstrip("/"))
         for library in sorted(libraries):
             tar.add(library, arcname=library.lstrip("/"))
-        for name, text in SCRIPTS.items():
+        for name, text in {**SCRIPTS, "etc/layer-id": uuid4().hex}.items():
             entry = tarfile.TarInfo(name)
             entry.size, entry.mode = len(text), 0o755
             tar.addfile(entry, io.BytesIO(text.encode()))
