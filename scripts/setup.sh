@@ -141,13 +141,16 @@ install_terraform() {
 install_for_operator() {
     local config=$1 purpose=${2:-} settings platform terraform restic packages=("${COMMON[@]}")
     # The command itself reports an invalid configuration.
-    settings=$("$VENV/bin/python" - "$config" 2>/dev/null <<'PYTHON'
-import pathlib, sys
+    settings=$("$VENV/bin/python" - "$config" <<'PYTHON'
+import contextlib, pathlib, sys
 from onebaton.core.config.load import load
-config = load(pathlib.Path(sys.argv[1]), files=False, examples=True)
-print(config.platform.kind, config.backup is not None, config.terraform)
+from onebaton.core.errors import ConfigError
+with contextlib.suppress(ConfigError):
+    config = load(pathlib.Path(sys.argv[1]), files=False, examples=True)
+    print(config.platform.kind, config.backup is not None, config.terraform)
 PYTHON
-    ) || return 0
+    ) || fail "onebaton does not start from $VENV" "Remove $VENV, then run the same command again."
+    [ -n "$settings" ] || return 0
     read -r platform restic terraform <<<"$settings"
     case $platform in
         podman) packages+=("${CONTAINERS[@]}") ;;

@@ -116,6 +116,22 @@ def test_operator_targets_install_only_for_the_platform(machine, platform, purpo
     assert machine.packages == {"openssh-client", "zstd", "restic", *expected.split()}
 
 
+@pytest.mark.parametrize("content", [None, b"", b"cluster: [", b"\xff\x00\xfe"])
+def test_an_invalid_configuration_is_left_to_the_command(machine, tmp_path, content):
+    config = tmp_path / "cluster.yaml"
+    if content is not None:
+        config.write_bytes(content)
+    result = machine.setup("operator", str(config))
+    assert (result.returncode, result.stderr, machine.log) == (0, "", "")
+
+
+def test_a_broken_installation_is_reported(machine, tmp_path):
+    (tmp_path / "pydantic.py").write_text("raise ImportError('half installed')")
+    result = machine.setup("operator", "examples/aws/cluster.yaml", PYTHONPATH=str(tmp_path))
+    assert result.returncode == 69
+    assert "half installed" in result.stderr
+
+
 def test_an_ordinary_user_is_shown_what_to_install(machine, tmp_path):
     machine.add("id", "echo 1000")
     machine.add("python3", "exit 1")
